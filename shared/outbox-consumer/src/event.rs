@@ -108,6 +108,11 @@ impl SqsRecord {
     pub fn is_fifo(&self) -> bool {
         self.queue_arn.strip_suffix(".fifo").is_some()
     }
+
+    /// Only a queue counts them.
+    pub(crate) fn n_deliveries(&self) -> Option<i32> {
+        self.attributes.approximate_receive_count.as_ref()?.parse().ok()
+    }
 }
 
 #[cfg(test)]

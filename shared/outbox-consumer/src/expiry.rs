@@ -1,6 +1,5 @@
 //! Lets an inbox's rows expire, and decides when to purge some, whatever the driver.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -54,13 +53,13 @@ pub(crate) struct Purge {
 impl Purge {
     /// Waits for the statements, and logs a failure. After one, replace the connection, so that it
     /// can't fail the next message.
-    pub(crate) async fn succeeds<T, E: Error + 'static>(
+    pub(crate) async fn succeeds(
         &self,
-        running: impl Future<Output = Result<T, E>>,
+        running: impl Future<Output = Result<(), Failure>>,
     ) -> bool {
         let failure = match timeout(self.limit * 2, running).await {
-            Ok(Ok(_)) => return true,
-            Ok(Err(error)) => Failure::without_payload(&error),
+            Ok(Ok(())) => return true,
+            Ok(Err(failure)) => failure,
             Err(_) => Failure::timeout(),
         };
         tracing::warn!(

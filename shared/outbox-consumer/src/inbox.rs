@@ -3,7 +3,7 @@
 //! ```text
 //! BEGIN -> receive_for -> true:  handler -> COMMIT    an effect, once
 //!                         false: ROLLBACK             a duplicate: reported as done, and so deleted
-//!          any failure:          ROLLBACK             reported: SQS delivers it again
+//!          any failure:          ROLLBACK             recorded and reported: SQS delivers it again
 //! ```
 //!
 //! The server gets the deadline too, so it rolls back what a frozen function leaves open.
@@ -16,12 +16,13 @@ use deadpool_postgres::{Object, Pool, PoolError};
 use futures_util::FutureExt;
 use outbox_producer::Schema;
 use tokio::time::timeout_at;
-use tokio_postgres::Transaction;
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{IsolationLevel, Transaction};
 
-use crate::batch::{Batch, Consumer, Outcome};
+use crate::batch::{Batch, Consumer, Delivery, Outcome};
 use crate::bus::BusEvents;
+use crate::driver::Driver;
 use crate::event::SqsEvent;
 use crate::expiry::Expiry;
 use crate::failure::{Failure, HandlerError};
@@ -29,6 +30,7 @@ use crate::message::Message;
 use crate::pointer::{Fetch, Pointer};
 use crate::response::{BatchFailed, BatchResponse, Counts};
 use crate::statements::{END_OF_HANDLER, Statements, milliseconds};
+use crate::subject::Note;
 
 /// This long before the deadline, nothing new starts and running work is abandoned. That leaves
 /// time to respond.
@@ -138,7 +140,11 @@ impl Inbox {
     /// the rest of the batch when time runs out or the database is gone.
     ///
     /// Only the queue retries, even after a serialization failure or a deadlock. Its visibility
-    /// timeout sets the pause, and its redrive policy ends the retries.
+    /// timeout sets the pause.
+    ///
+    /// Each failure is also recorded for `outbox status`, and so is a crash from the third delivery
+    /// on. A message that an operator has given up counts as a duplicate. To ignore a message,
+    /// return `Ok` from the handler.
     ///
     /// # Duplicates
     /// A duplicate succeeds without calling the handler, even within one batch. If another
@@ -165,7 +171,7 @@ impl Inbox {
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        self.run(Batch::of_queue(&self.consumer, event, deadline), handler).await
+        self.run(Batch::of_queue(self, &self.consumer, event, deadline), handler).await
     }
 
     /// Like [`Inbox::consume`], for a function that an event bus invokes. It stops at the first
@@ -185,61 +191,30 @@ impl Inbox {
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.into_result()
+        self.run(Batch::of_bus(self, &self.consumer, events, deadline), handler).await.into_result()
     }
 
-    async fn run<H, E>(&self, mut batch: Batch<'_>, handler: H) -> BatchResponse
+    async fn run<H, E>(&self, mut batch: Batch<'_, Self>, handler: H) -> BatchResponse
     where
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        let Some(mut client) = batch.connect(self.connect()).await else { return batch.finish() };
-        while let Some((record, message)) = batch.next().await {
-            let attempt = self.attempt(&mut client, &message, batch.until, &handler);
-            let outcome = match timeout_at(batch.until.into(), attempt).await {
+        while let Some(mut delivery) = batch.next().await {
+            let ended =
+                timeout_at(delivery.until.into(), self.attempt(&mut delivery, &handler)).await;
+            let outcome = match ended {
                 Ok(Ok(outcome)) => outcome,
-                Ok(Err(error)) if client.is_closed() || condemns_connection(&error) => {
+                Ok(Err(error))
+                    if delivery.connection.is_closed() || condemns_connection(&error) =>
+                {
                     Outcome::Disconnected(Failure::of(&error))
                 }
                 Ok(Err(error)) => Outcome::Failed(Failure::of(&error)),
                 Err(_) => Outcome::Disconnected(Failure::out_of_time()),
             };
-            batch.note(record, &outcome);
-            if matches!(outcome, Outcome::Disconnected(_)) {
-                self.discard(client);
-                break;
-            }
-
-            if let Some(purge) = batch.purge_after(&outcome)
-                && let sql = self.statements.purge(purge.limit)
-                && !purge.succeeds(client.batch_execute(&sql)).await
-            {
-                self.discard(client);
-                let Some(another) = batch.connect(self.connect()).await else { break };
-                client = another;
-            }
+            batch.end(delivery, outcome).await;
         }
         batch.finish()
-    }
-
-    async fn connect(&self) -> Result<Object, Failure> {
-        let client = self.pool.get().await;
-        client.map_err(|error| {
-            let code = match &error {
-                PoolError::Backend(error) => error.code().map_or("connection", SqlState::code),
-                PoolError::Timeout(_) => "timeout",
-                _ => "connection",
-            };
-            Failure { code: code.to_owned(), ..Failure::without_payload(&error) }
-        })
-    }
-
-    /// Closes a connection instead of returning it to the pool, because a statement may still be
-    /// running on it, or its server has become a replica. The idle connections are closed too.
-    /// After a failover they lead to the same server, and pass every liveness check.
-    fn discard(&self, client: Object) {
-        drop(Object::take(client));
-        self.pool.retain(|_, _| false);
     }
 
     /// Records the message, and returns false for a duplicate.
@@ -260,21 +235,21 @@ impl Inbox {
 
     async fn attempt<H, E>(
         &self,
-        client: &mut Object,
-        message: &Message,
-        until: Instant,
+        delivery: &mut Delivery<Object>,
         handler: &H,
     ) -> Result<Outcome, tokio_postgres::Error>
     where
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        let client: &mut tokio_postgres::Client = client;
+        let Delivery { message, connection, until, has_reached_handler, .. } = delivery;
+        let client: &mut tokio_postgres::Client = connection;
         let mut transaction = client.transaction().await?;
-        if !self.receive(&transaction, message, until).await? {
+        if !self.receive(&transaction, message, *until).await? {
             transaction.rollback().await?;
             return Ok(Outcome::Duplicate);
         }
+        *has_reached_handler = true;
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
         let failure = match ended {
             // The handler may have ignored a failed statement. COMMIT would then roll back and
@@ -294,6 +269,53 @@ impl Inbox {
         // If this fails, the connection is gone, and the next messages would fail too.
         transaction.rollback().await?;
         Ok(Outcome::Failed(failure))
+    }
+}
+
+impl Driver for Inbox {
+    type Connection = Object;
+
+    async fn connect(&self) -> Result<Object, Failure> {
+        let client = self.pool.get().await;
+        client.map_err(|error| {
+            let code = match &error {
+                PoolError::Backend(error) => error.code().map_or("connection", SqlState::code),
+                PoolError::Timeout(_) => "timeout",
+                _ => "connection",
+            };
+            Failure { code: code.to_owned(), ..Failure::without_payload(&error) }
+        })
+    }
+
+    fn discard(&self, client: Object) {
+        drop(Object::take(client));
+        self.pool.retain(|_, _| false);
+    }
+
+    async fn purge(&self, client: &mut Object, limit: Duration) -> Result<(), Failure> {
+        let purged = client.batch_execute(&self.statements.purge(limit)).await;
+        purged.map_err(|error| Failure::without_payload(&error))
+    }
+
+    async fn note_failure(&self, client: &mut Object, note: &Note) -> Result<bool, Failure> {
+        let client: &mut tokio_postgres::Client = client;
+        let noting = async {
+            let params: [(&(dyn ToSql + Sync), Type); 7] = [
+                (&self.consumer.name, Type::TEXT),
+                (&note.inbox_id, Type::TEXT),
+                (&note.message_id, Type::TEXT),
+                (&note.source, Type::TEXT),
+                (&note.message_type, Type::TEXT),
+                (&note.error_type, Type::TEXT),
+                (&note.n_deliveries, Type::INT4),
+            ];
+            let begin = client.build_transaction().isolation_level(IsolationLevel::ReadCommitted);
+            let transaction = begin.start().await?;
+            let row = transaction.query_typed_one(&self.statements.note_failure, &params).await?;
+            transaction.commit().await?;
+            row.try_get(0)
+        };
+        noting.await.map_err(|error: tokio_postgres::Error| Failure::without_payload(&error))
     }
 }
 

@@ -27,8 +27,9 @@
 //! ```
 //!
 //! If one message fails, the function must fail with that error. SQS then delivers the whole batch
-//! again, and the inbox skips the finished messages. Give the function a timeout of 30 seconds, its
-//! trigger a batch size of 1, and the queue a dead-letter queue.
+//! again, and the inbox skips the finished messages. Give the function a timeout of 30 seconds, and
+//! its trigger a batch size of 1. The inbox records each failure, so that `outbox status` shows it
+//! and `outbox give-up` can end it.
 //!
 //! If the trigger has `ReportBatchItemFailures`, return
 //! [`BatchResponse::report_batch_item_failures`] instead, so that SQS delivers only the unfinished
@@ -45,6 +46,7 @@
 mod batch;
 mod bus;
 mod cloud_event;
+mod driver;
 mod event;
 mod expiry;
 mod failure;
@@ -57,6 +59,7 @@ mod response;
 #[cfg(feature = "sqlx")]
 pub mod sqlx;
 mod statements;
+mod subject;
 mod transport;
 
 pub use bus::BusEvents;

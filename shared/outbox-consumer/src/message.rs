@@ -16,7 +16,7 @@ use crate::pointer::{Fetch, Pointer, SIZE_ATTRIBUTE};
 use crate::transport::{MESSAGE_ID, Unwrapped};
 
 /// The attribute that names the outbox, if the relay serves many.
-const SOURCE: &str = "outbox_source";
+pub(crate) const SOURCE: &str = "outbox_source";
 
 /// A message of the outbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,13 +55,7 @@ impl Message {
     /// `message_id`. The same holds for the source `default`, so that an outbox can become a source
     /// and keep its inbox rows.
     pub fn inbox_id(&self) -> Uuid {
-        match self.source() {
-            None | Some("default") => self.message_id,
-            Some(source) => {
-                let hash = Sha256::digest(format!("{source}:{}", self.message_id));
-                Uuid::from_bytes(std::array::from_fn(|at| hash[at]))
-            }
-        }
+        inbox_id(self.source(), self.message_id)
     }
 
     /// The payload as it was enqueued: taken out of the relay's `CloudEvents` envelope, and decoded
@@ -130,8 +124,18 @@ impl Message {
     }
 }
 
-/// Why a record can't be consumed. Every delivery fails the same way, until the queue's redrive
-/// policy moves it to the dead-letter queue.
+pub(crate) fn inbox_id(source: Option<&str>, message_id: Uuid) -> Uuid {
+    match source {
+        None | Some("default") => message_id,
+        Some(source) => {
+            let hash = Sha256::digest(format!("{source}:{message_id}"));
+            Uuid::from_bytes(std::array::from_fn(|at| hash[at]))
+        }
+    }
+}
+
+/// Why a record can't be consumed. Every delivery fails the same way, until an operator gives the
+/// message up.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum Unreadable {
     /// Neither the record, nor SNS's wrapper, nor a `CloudEvents` body has a message id. Either the

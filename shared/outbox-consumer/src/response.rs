@@ -43,7 +43,7 @@ pub struct BatchItemFailure {
 pub struct Counts {
     /// First deliveries whose effect was committed.
     pub handled: usize,
-    /// Duplicates, which were skipped.
+    /// Duplicates and messages that an operator has given up. Both were skipped.
     pub copies: usize,
     /// Failed messages, including unreadable ones.
     pub failed: usize,

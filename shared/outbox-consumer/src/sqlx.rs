@@ -11,11 +11,13 @@ use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, PgPool, PgTransact
 use tokio::time::timeout_at;
 use tokio_postgres::error::SqlState;
 
-use crate::batch::{Batch, Consumer, Outcome};
+use crate::batch::{Batch, Consumer, Delivery, Outcome};
+use crate::driver::Driver;
 use crate::expiry::Expiry;
 use crate::failure::Failure;
 use crate::pointer::Fetch;
 use crate::statements::{END_OF_HANDLER, Statements, milliseconds};
+use crate::subject::Note;
 use crate::{
     BatchFailed, BatchResponse, BusEvents, Counts, HandlerError, Message, Pointer, SqsEvent,
 };
@@ -88,7 +90,7 @@ impl Inbox {
         H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        self.run(Batch::of_queue(&self.consumer, event, deadline), handler).await
+        self.run(Batch::of_queue(self, &self.consumer, event, deadline), handler).await
     }
 
     /// The same for a function that an event bus invokes. See [`crate::Inbox::consume_events`].
@@ -102,58 +104,27 @@ impl Inbox {
         H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.into_result()
+        self.run(Batch::of_bus(self, &self.consumer, events, deadline), handler).await.into_result()
     }
 
-    async fn run<H, E>(&self, mut batch: Batch<'_>, handler: H) -> BatchResponse
+    async fn run<H, E>(&self, mut batch: Batch<'_, Self>, handler: H) -> BatchResponse
     where
         H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        let Some(mut connection) = batch.connect(self.connect()).await else {
-            return batch.finish();
-        };
-        while let Some((record, message)) = batch.next().await {
-            let attempt = self.attempt(&mut connection, &message, batch.until, &handler);
-            let outcome = match timeout_at(batch.until.into(), attempt).await {
+        while let Some(mut delivery) = batch.next().await {
+            let until = delivery.until;
+            let ended = timeout_at(until.into(), self.attempt(&mut delivery, &handler)).await;
+            let outcome = match ended {
                 Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) => {
-                    after_error(&mut connection, Failure::of(&error), batch.until).await
+                    after_error(&mut delivery.connection, Failure::of(&error), until).await
                 }
                 Err(_) => Outcome::Disconnected(Failure::out_of_time()),
             };
-            batch.note(record, &outcome);
-            if matches!(outcome, Outcome::Disconnected(_)) {
-                self.discard(connection);
-                break;
-            }
-
-            if let Some(purge) = batch.purge_after(&outcome)
-                && let sql = self.statements.purge(purge.limit)
-                && !purge.succeeds(connection.execute(AssertSqlSafe(sql))).await
-            {
-                self.discard(connection);
-                let Some(another) = batch.connect(self.connect()).await else { break };
-                connection = another;
-            }
+            batch.end(delivery, outcome).await;
         }
         batch.finish()
-    }
-
-    async fn connect(&self) -> Result<PoolConnection<Postgres>, Failure> {
-        self.pool.acquire().await.map_err(|error| match error {
-            sqlx::Error::Database(_) => Failure::without_payload(&error),
-            sqlx::Error::PoolTimedOut => Failure::new("timeout", error.to_string()),
-            _ => Failure::new("connection", error.to_string()),
-        })
-    }
-
-    /// Closes the connection, and the idle ones too. After a failover they lead to a replica.
-    fn discard(&self, connection: PoolConnection<Postgres>) {
-        drop(connection.detach());
-        for _ in 0..self.pool.num_idle() {
-            drop(self.pool.try_acquire().map(PoolConnection::detach));
-        }
     }
 
     /// Records the message, and returns false for a duplicate.
@@ -175,21 +146,22 @@ impl Inbox {
 
     async fn attempt<H, E>(
         &self,
-        connection: &mut PgConnection,
-        message: &Message,
-        until: Instant,
+        delivery: &mut Delivery<PoolConnection<Postgres>>,
         handler: &H,
     ) -> Result<Outcome, sqlx::Error>
     where
         H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
+        let Delivery { message, connection, until, has_reached_handler, .. } = delivery;
+        let connection: &mut PgConnection = connection;
         let mut transaction = connection.begin().await?;
-        if !self.receive(&mut transaction, message, until).await? {
+        if !self.receive(&mut transaction, message, *until).await? {
             transaction.rollback().await?;
             return Ok(Outcome::Duplicate);
         }
 
+        *has_reached_handler = true;
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
         let failure = match ended {
             Ok(Ok(())) => match transaction.execute(END_OF_HANDLER).await {
@@ -205,6 +177,62 @@ impl Inbox {
 
         transaction.rollback().await?;
         Ok(Outcome::Failed(failure))
+    }
+}
+
+impl Driver for Inbox {
+    type Connection = PoolConnection<Postgres>;
+
+    async fn connect(&self) -> Result<PoolConnection<Postgres>, Failure> {
+        self.pool.acquire().await.map_err(|error| match error {
+            sqlx::Error::Database(_) => Failure::without_payload(&error),
+            sqlx::Error::PoolTimedOut => Failure::new("timeout", error.to_string()),
+            _ => Failure::new("connection", error.to_string()),
+        })
+    }
+
+    fn discard(&self, connection: PoolConnection<Postgres>) {
+        drop(connection.detach());
+        for _ in 0..self.pool.num_idle() {
+            drop(self.pool.try_acquire().map(PoolConnection::detach));
+        }
+    }
+
+    async fn purge(
+        &self,
+        connection: &mut Self::Connection,
+        limit: Duration,
+    ) -> Result<(), Failure> {
+        let connection: &mut PgConnection = connection;
+        let purged = connection.execute(AssertSqlSafe(self.statements.purge(limit))).await;
+        purged.map(drop).map_err(|error| Failure::without_payload(&error))
+    }
+
+    async fn note_failure(
+        &self,
+        connection: &mut Self::Connection,
+        note: &Note,
+    ) -> Result<bool, Failure> {
+        let connection: &mut PgConnection = connection;
+        let noting = async {
+            let mut transaction =
+                connection.begin_with("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
+            let is_finished: bool =
+                sqlx::query_scalar(AssertSqlSafe(&*self.statements.note_failure))
+                    .persistent(false)
+                    .bind(&self.consumer.name)
+                    .bind(&note.inbox_id)
+                    .bind(&note.message_id)
+                    .bind(&note.source)
+                    .bind(&note.message_type)
+                    .bind(&note.error_type)
+                    .bind(note.n_deliveries)
+                    .fetch_one(&mut *transaction)
+                    .await?;
+            transaction.commit().await?;
+            Ok(is_finished)
+        };
+        noting.await.map_err(|error: sqlx::Error| Failure::without_payload(&error))
     }
 }
 

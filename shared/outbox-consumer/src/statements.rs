@@ -17,6 +17,8 @@ pub(crate) struct Statements {
     /// keep running and lock the message's inbox row, and every further delivery would wait for it.
     /// This statement itself can only wait for a lock, and that limit applies at once.
     pub(crate) receive_for: String,
+    /// Takes the consumer, and the fields of a [`Note`](crate::subject::Note) in their order.
+    pub(crate) note_failure: String,
     purge: String,
 }
 
@@ -24,6 +26,7 @@ impl Statements {
     pub(crate) fn new(schema: &Schema) -> Self {
         Self {
             receive_for: schema.statement(include_str!("statements/receive_for.sql")),
+            note_failure: schema.statement(include_str!("statements/note_failure.sql")),
             purge: schema.statement(include_str!("statements/purge_inbox.sql")),
         }
     }

@@ -4,6 +4,7 @@
 //! A message is *reported* if the response lists it as a batch item failure, for redelivery.
 
 mod expiry;
+mod failures;
 mod guard;
 mod shared_batches;
 mod timeouts;

@@ -15,6 +15,8 @@ use crate::database::Database;
 
 const FIRST: &str = "INSERT INTO effect VALUES ('first')";
 const LAST: &str = "INSERT INTO effect VALUES ('last')";
+const FAILING: &str =
+    "SELECT concat_ws(' ', error_type, message_type, source, n_deliveries) FROM outbox.failing";
 
 async fn set_up(schema: &str) -> Database {
     let db = Database::with_schema(schema).await;
@@ -61,6 +63,7 @@ struct Outcome {
     log: String,
     effects: Vec<String>,
     inbox: Vec<String>,
+    failing: Vec<String>,
 }
 
 /// Runs a batch, and empties the tables again. Lambda's runtime may need the future to be `Send`.
@@ -75,8 +78,10 @@ async fn outcome(db: &Database, batch: impl Future<Output = BatchResponse> + Sen
     let log = String::from_utf8_lossy(&log[..length]).into_owned();
     let effects = db.texts("SELECT name FROM effect ORDER BY 1").await;
     let inbox = db.texts("SELECT message_id::text FROM outbox.inbox ORDER BY 1").await;
-    db.execute("DELETE FROM effect; DELETE FROM outbox.inbox").await;
-    Outcome { response, log, effects, inbox }
+    let failing = db.texts(FAILING).await;
+    db.execute("DELETE FROM effect; DELETE FROM outbox.inbox; DELETE FROM outbox.inbox_failure")
+        .await;
+    Outcome { response, log, effects, inbox, failing }
 }
 
 async fn with_both_drivers(db: &Database, records: &[Value]) -> Outcome {
@@ -104,6 +109,7 @@ async fn a_failure_undoes_only_its_message_and_is_logged_without_values() {
         let found = with_both_drivers(&db, &[FIRST, &failing, FIRST, LAST].map(record)).await;
         assert_eq!((found.response.counts, found.inbox.len()), (counts(2, 1, 1, 0), 2), "{end}");
         assert_eq!(found.effects, ["first", "last"]);
+        assert_eq!(found.failing, [code]);
         assert!(found.log.contains(code) && !found.log.contains("s3cret"), "{}", found.log);
     }
 }
@@ -147,7 +153,29 @@ async fn a_handler_that_outlasts_the_deadline_is_rolled_back() {
         hasty.consume(batch.clone(), in_a_minute(), hanging).await.counts,
         counts(0, 0, 1, 1)
     );
+    assert_eq!(db.texts(FAILING).await, ["out_of_time"]);
     assert_eq!(inbox.consume(batch, in_a_minute(), on_sqlx).await.counts, counts(2, 0, 0, 0));
+    assert_eq!(db.texts(FAILING).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn an_unreadable_message_is_recorded_and_can_be_given_up() {
+    let db = set_up("outbox").await;
+    let inbox = Inbox::new(db.sqlx.clone(), "mail");
+    let mut unreadable = record(FIRST);
+    unreadable["attributes"] = json!({"ApproximateReceiveCount": "3"});
+    for (name, value) in
+        [("ExtendedPayloadSize", "5"), ("message_type", "t"), ("outbox_source", "acme")]
+    {
+        unreadable["messageAttributes"][name] = json!({"stringValue": value});
+    }
+    let records = [unreadable];
+    let consume = || inbox.consume(event(&records), in_a_minute(), on_sqlx);
+
+    assert_eq!(consume().await.counts, counts(0, 0, 1, 0));
+    assert_eq!(db.texts(FAILING).await, ["malformed_pointer t acme 3"]);
+    db.execute("SELECT outbox.give_up('mail', ARRAY(SELECT inbox_id FROM outbox.failing), 'test', '{}', 'poison')").await;
+    assert_eq!(consume().await.counts, counts(0, 1, 0, 0));
 }
 
 #[tokio::test]
