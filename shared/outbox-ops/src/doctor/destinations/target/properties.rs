@@ -41,6 +41,7 @@ pub(super) fn compare(
 ) -> Vec<(Severity, String)> {
     let note = |advice| (Severity::Note, advice);
     let mut found = Vec::from_iter(size(destination, properties));
+    found.extend(name(&destination.target, properties.is_fifo));
     found.extend(sending(properties).into_iter().map(note));
     if let Some(keeping) = &properties.keeping {
         let is_encrypted = properties.kms_key.is_some() || properties.has_sqs_key;
@@ -48,7 +49,6 @@ pub(super) fn compare(
         let failures = if properties.is_fifo { fifo_queue } else { standard_queue };
         found.extend(failures(keeping).into_iter().map(note));
     }
-    found.extend(name(&destination.target, properties.is_fifo));
     found
 }
 
