@@ -37,7 +37,7 @@ impl<'a> Subject<'a> {
         if let Ok(message) = Message::read(record) {
             return Self::of(record, &message);
         }
-        let attributes = Unwrapped::of(record).map(|it| it.attributes).unwrap_or_default();
+        let attributes = Unwrapped::of(record).map_or_default(|it| it.attributes);
         Self::new(record, attributes.get(MESSAGE_ID).and_then(|id| id.parse().ok()), &attributes)
     }
 

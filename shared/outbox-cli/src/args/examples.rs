@@ -7,6 +7,7 @@ use clap::Command;
 const TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}{after-help}\n\n{all-args}";
 
 /// What each example does, and its command. A line must fit 80 columns, or clap would wrap it.
+#[expect(clippy::too_many_lines, reason = "a table")]
 fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
     match verb {
         "migrate" => &[
