@@ -3,6 +3,7 @@
 //! A request does a few seconds' work. If its reply has messages `left`, the same request with the
 //! reply's `counted` and `operation` goes on.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use macro_rules_attribute::derive;
@@ -127,13 +128,21 @@ pub struct FailureCause {
 }
 
 impl GiveUp {
-    /// Checks that it names a consumer, has no empty filter, and has a reason unless it only counts.
+    /// Checks that it names a consumer, and has no empty filter. Unless it only counts, it needs a
+    /// filter and a reason.
     pub fn check(&self) -> Result<(), VerbError> {
-        let FailureSelection { consumer, message_type, code, sent_by, .. } = &self.selection;
+        let FailureSelection { consumer, message_id, message_type, code, .. } = &self.selection;
+        let has_filter = message_id.is_some() || message_type.is_some() || code.is_some();
         let problem = if consumer.is_empty() {
             "give-up needs the name of a consumer, for example `consumer` billing"
-        } else if [message_type, code, sent_by].into_iter().flatten().any(String::is_empty) {
+        } else if [message_type, code, &self.selection.sent_by]
+            .into_iter()
+            .flatten()
+            .any(String::is_empty)
+        {
             "a filter is empty: give it a value, or leave it out"
+        } else if !self.dry_run && !has_filter {
+            "select the messages by `message_id`, `type` or `code`"
         } else if !self.dry_run && self.reason.trim().is_empty() {
             "giving a message up needs a reason for the audit log, for example `reason` \"order is void\""
         } else {
@@ -161,6 +170,9 @@ impl GiveUp {
             counted
         );
         let rows: Vec<Row> = store.guarded(find).await?;
+        if message_id.is_some() {
+            check_one_source(&rows)?;
+        }
         let ids: Vec<Uuid> =
             rows.iter().flat_map(|row| row.get::<_, Vec<Uuid>>("inbox_ids")).collect();
         let mut reply = GivenUp {
@@ -206,6 +218,18 @@ impl GiveUp {
         }
         Ok(())
     }
+}
+
+/// Two sources may use the same message id for different messages.
+fn check_one_source(rows: &[Row]) -> Result<(), VerbError> {
+    let sources: BTreeSet<String> =
+        rows.iter().flat_map(|row| row.get::<_, Vec<String>>("sources")).collect();
+    if sources.len() < 2 {
+        return Ok(());
+    }
+    Err(VerbError::Usage(format!(
+        "several sources have sent a failing message with this id: choose one of {sources:?} with `sent_by`"
+    )))
 }
 
 #[cfg(test)]

@@ -74,7 +74,10 @@ async fn the_suggested_command_works_in_a_shell_whatever_the_names_are() {
 async fn a_terminal_shows_the_count_and_asks() {
     let db = Database::fresh().await;
     keep_failing(&db, &[("billing", "a", "KeyError"), ("billing", "b", "KeyError")]).await;
-    let give_up = command(&db.url(), &["give-up", "--consumer", "billing", "--reason", "void"]);
+    let give_up = command(
+        &db.url(),
+        &["give-up", "--consumer", "billing", "--code", "KeyError", "--reason", "void"],
+    );
     let ended = Process::start(on_a_terminal(&give_up)).ended().await;
     for text in ["order.placed.v1, KeyError", "Give them up?", "gave up 2 messages"] {
         assert!(ended.output.contains(text), "{}", ended.output);
@@ -88,7 +91,7 @@ async fn it_waits_for_a_running_handler_and_takes_the_message_if_that_fails() {
     let handler = db.connect().await;
     handler.batch_execute(&format!("BEGIN; {}", receive("billing", "running"))).await.unwrap();
 
-    let args = ["give-up", "--consumer", "billing", "--reason", "void", "--yes"];
+    let args = ["give-up", "--consumer", "billing", "--code", "E", "--reason", "void", "--yes"];
     let waiting = Process::start(command(&db.url(), &args));
     let has_begun = "SELECT EXISTS (SELECT FROM outbox.audit)";
     eventually("the first step", || async { db.value::<bool>(has_begun).await.then_some(()) })
@@ -105,9 +108,13 @@ async fn it_waits_for_a_running_handler_and_takes_the_message_if_that_fails() {
 
 /// A script's unset variable must not select every message.
 #[tokio::test]
-async fn an_empty_filter_or_reason_is_refused_before_connecting() {
+async fn a_missing_or_empty_filter_or_reason_is_refused_before_connecting() {
     let nowhere = "postgres://nobody@127.0.0.1:1/nothing";
-    for args in [["--code", "", "--reason", "r"], ["--code", "E", "--reason", " "]] {
+    for args in [
+        ["--code", "", "--reason", "r"],
+        ["--code", "E", "--reason", " "],
+        ["--operator", "ada", "--reason", "r"],
+    ] {
         let args = [&["give-up", "--consumer", "billing", "--yes"][..], &args].concat();
         let ended = outbox(nowhere, &args).await;
         assert_eq!(ended.code, Some(2), "{}", sentence(&ended));

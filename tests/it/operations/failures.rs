@@ -5,7 +5,8 @@
 mod give_up;
 
 use outbox_consumer::Message;
-use outbox_ops::{Shown, Status};
+use outbox_ops::{Request, Shown, Status};
+use outbox_store::TimeLimits;
 use outbox_tests::Database;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -268,6 +269,12 @@ async fn show_and_give_up_tell_two_sources_with_the_same_message_id_apart() {
         db.run(&fail).await;
     }
     db.run(&format!("SELECT outbox.receive('billing', '{}')", key("initech"))).await;
+
+    let by_id =
+        json!({"command": "give_up", "consumer": "billing", "message_id": id, "reason": "r"});
+    let by_id: Request = serde_json::from_value(by_id).unwrap();
+    let refusal = Box::pin(by_id.run(&db.store(), "ada", TimeLimits::default())).await.unwrap_err();
+    assert!(refusal.to_string().contains(r#""acme", "globex""#), "{refusal}");
 
     let globex = status(&db).await.failing.pop().unwrap().selection;
     assert_eq!(globex.sent_by.as_deref(), Some("globex"));

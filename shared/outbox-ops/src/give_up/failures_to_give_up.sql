@@ -6,10 +6,11 @@
 --   $4 text    error type, or NULL
 --   $5 text    the source that sent them, or NULL
 --   $6 bigint  when they were counted, in microseconds since 1970
--- Returns a row for each type and error, the largest first, with the messages' inbox ids.
+-- Returns a row for each type and error, the largest first, with the messages' inbox ids and their sources.
 -- A redelivery that has only begun may well succeed, so only its message id selects it.
 -- Uses inbox_failure_pkey or inbox_failure_message_idx, and inbox_pkey.
-SELECT message_type, error_type, count(*) AS messages, array_agg(inbox_id) AS inbox_ids
+SELECT message_type, error_type, count(*) AS messages, array_agg(inbox_id) AS inbox_ids,
+       array_agg(DISTINCT coalesce(source, 'default')) AS sources
 FROM outbox.failing
 WHERE consumer = $1::text
   AND ($2::uuid IS NULL OR message_id = $2)

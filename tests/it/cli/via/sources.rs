@@ -87,7 +87,7 @@ async fn status_names_the_source_whose_consumer_fails_and_a_give_up_changes_only
     assert!(text.contains("outbox --source globex give-up --consumer billing"), "{text}");
     assert!(!text.contains("--source acme"), "{text}");
 
-    let give_up = "give-up --consumer billing --reason r --yes";
+    let give_up = "give-up --consumer billing --code KeyError --reason r --yes";
     expect_exit(via(give_up), 2).await;
     expect_exit(via(&format!("{give_up} --source globex")), 0).await;
     expect_exit(via("status"), 0).await;

@@ -84,7 +84,10 @@ async fn a_confirmed_one_takes_only_what_its_count_saw() {
     db.run(&note("billing", "begun", None)).await;
 
     assert_eq!(run(&db, json!({"code": "KeyError", "counted": by_code.counted})).await.given_up, 1);
-    assert_eq!(run(&db, json!({"counted": all.counted})).await.given_up, 0);
+    assert_eq!(
+        run(&db, json!({"type": "order.placed.v1", "counted": all.counted})).await.given_up,
+        0
+    );
     let taken = db.value::<uuid::Uuid>("SELECT message_id FROM outbox.inbox").await;
     assert_eq!(taken, id_of(&db, "seen").await);
 }
@@ -97,10 +100,10 @@ async fn it_passes_a_running_handler_and_loses_only_to_its_commit() {
         let handler = db.connect().await;
         handler.batch_execute(&format!("BEGIN; {}", receive("billing", "running"))).await.unwrap();
 
-        let first = run(&db, json!({})).await;
+        let first = run(&db, json!({"code": "E"})).await;
         assert_eq!((first.given_up, first.left), (1, 1));
         handler.batch_execute(end).await.unwrap();
-        let second = run(&db, json!({"counted": first.counted})).await;
+        let second = run(&db, json!({"code": "E", "counted": first.counted})).await;
 
         assert_eq!((second.given_up, second.left), (n_given_up, 0));
         let show = json!({"message_id": id_of(&db, "running").await});
@@ -117,9 +120,10 @@ async fn many_messages_take_short_transactions_and_are_one_entry_of_the_audit() 
          FROM (SELECT gen_random_uuid() FROM generate_series(1, 450)) AS ids (id)",
     )
     .await;
-    let mut step = run(&db, json!({})).await;
+    let mut step = run(&db, json!({"code": "E"})).await;
     while step.left > 0 {
-        step = run(&db, json!({"counted": step.counted, "operation": step.operation})).await;
+        step = run(&db, json!({"code": "E", "counted": step.counted, "operation": step.operation}))
+            .await;
     }
 
     assert_all_is_well(&db).await;
