@@ -90,6 +90,30 @@ async fn a_failure_is_a_problem_only_once_it_has_repeated_and_is_old() {
 }
 
 #[tokio::test]
+async fn the_suggested_give_up_spares_a_message_that_has_failed_only_once() {
+    let db = Database::fresh().await;
+    keep_failing(&db, &[("billing", "poison", "handler")]).await;
+    db.run(&note("billing", "good", Some("handler"))).await;
+    let suggested = status(&db).await.failing.pop().unwrap().selection;
+    assert_eq!(give_up::run(&db, json!(suggested)).await.given_up, 1);
+    assert_eq!(
+        db.value::<Uuid>("SELECT message_id FROM outbox.failing").await,
+        id_of(&db, "good").await
+    );
+}
+
+#[tokio::test]
+async fn status_reports_a_locked_inbox_although_it_cannot_count_the_failures() {
+    let db = Database::fresh().await;
+    db.run(&note("billing", "a", Some("KeyError"))).await;
+    let other = db.connect().await;
+    other.batch_execute("BEGIN; LOCK outbox.inbox").await.unwrap();
+    let status = status(&db).await;
+    assert!(!status.healthy && !status.has_only_consumers);
+    assert!(json!(status.problems).to_string().contains("outbox.inbox"), "{:?}", status.problems);
+}
+
+#[tokio::test]
 async fn failures_count_on_a_bus_and_after_a_redrive_has_reset_the_count_of_deliveries() {
     let db = Database::fresh().await;
     for (consumer, count) in [("bus", "NULL"), ("bus", "NULL"), ("queue", "1"), ("queue", "1")] {

@@ -38,7 +38,8 @@ pub struct FailingCount {
     pub repeated_seconds: Option<f64>,
     /// The oldest message that has failed more than once, or else the oldest.
     pub message_id: Uuid,
-    /// What `give-up` needs to take them. It names only that message if no filter fits them alone.
+    /// What `give-up` needs to take them. It names only that message if no filter fits them alone,
+    /// or if some have failed only once.
     #[derive_args(with = selection)]
     pub selection: FailureSelection,
 }
@@ -48,7 +49,13 @@ fn selection(row: &Row) -> FailureSelection {
     let (message_type, code): (Option<String>, Option<String>) =
         (row.get("message_type"), row.get("error_type"));
     let is_given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
-    if row.get::<_, i64>("messages") > 1 && is_given(&message_type) && is_given(&code) {
+    // A message that has failed only once may well succeed, and many errors share one class.
+    let keep_failing = row.get::<_, bool>("are_all_repeated") && !row.get::<_, bool>("is_cut");
+    if row.get::<_, i64>("messages") > 1
+        && keep_failing
+        && is_given(&message_type)
+        && is_given(&code)
+    {
         FailureSelection { consumer, message_type, code, ..FailureSelection::default() }
     } else {
         FailureSelection::one(consumer, row.get("message_id"), row.get("sent_by"))

@@ -28,6 +28,7 @@ seen AS (
 grouped AS (
     SELECT consumer, message_type, error_type,
            count(*) AS messages,
+           bool_and(is_repeated) AS are_all_repeated,
            bool_or(bool_or(is_cut)) OVER (PARTITION BY consumer) AS is_cut,
            extract(epoch FROM now() - min(first_failed_at))::double precision AS oldest_seconds,
            extract(epoch FROM now() - max(last_failed_at))::double precision AS latest_seconds,
