@@ -360,7 +360,8 @@ COMMENT ON VIEW outbox.failing IS 'Messages that have failed in a consumer in th
 -- SQS's count of deliveries proves no failure, because it also rises for the messages behind a failed one in a batch. So this keeps its
 -- own count. A crash reports nothing, and is counted when the next delivery begins.
 CREATE OR REPLACE FUNCTION outbox.do_note_failure(
-    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean
+    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean,
+    transport_id uuid
 ) RETURNS boolean
 LANGUAGE plpgsql SET lock_timeout = '500ms' SET enable_seqscan = off SET jit = off
 AS $function$
@@ -368,6 +369,12 @@ AS $function$
 DECLARE
     has_failed CONSTANT boolean := error_type IS NOT NULL;
 BEGIN
+    -- While its message_id could not be read, the message went by the id from SQS. No inbox row would ever end that record.
+    IF transport_id <> inbox_id THEN
+        DELETE FROM outbox.inbox_failure AS f
+        WHERE f.consumer = do_note_failure.consumer AND f.inbox_id = transport_id AND f.given_up_at IS NULL;
+    END IF;
+
     PERFORM FROM outbox.inbox AS i WHERE i.consumer = do_note_failure.consumer AND i.message_id = do_note_failure.inbox_id;
     IF FOUND THEN
         RETURN true;
@@ -403,12 +410,13 @@ $function$;
 COMMENT ON FUNCTION outbox.do_note_failure IS 'Part of outbox.note_failure: all but the check of the schema.';
 
 CREATE OR REPLACE FUNCTION outbox.note_failure(
-    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean
+    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean,
+    transport_id uuid DEFAULT NULL
 ) RETURNS boolean
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 RETURN CASE WHEN outbox.check_schema() IS NULL
-            THEN outbox.do_note_failure(consumer, inbox_id, message_id, source, message_type, error_type, n_deliveries, is_ignored) END;
-COMMENT ON FUNCTION outbox.note_failure IS 'Records a failed delivery. Call it after the rollback, in a transaction of its own. Without an error_type, it records that a delivery begins, so that a crash shows too. With is_ignored, it removes the record. True means that the message is finished or given up, so acknowledge it.';
+            THEN outbox.do_note_failure(consumer, inbox_id, message_id, source, message_type, error_type, n_deliveries, is_ignored, transport_id) END;
+COMMENT ON FUNCTION outbox.note_failure IS 'Records a failed delivery. Call it after the rollback, in a transaction of its own. Without an error_type, it records that a delivery begins, so that a crash shows too. With is_ignored, it removes the record. transport_id is the id from SQS: a record under it ends once the message has another inbox_id. True means that the message is finished or given up, so acknowledge it.';
 
 -- A running handler holds its message's inbox row, and wins if it commits. Waiting for it here would keep the rows before it locked.
 -- So each message gets only a moment, and the caller tries the busy ones again.

@@ -96,6 +96,17 @@ test("an ignored message leaves no record", async (t) => {
   assert.deepEqual(await stored(), []);
 });
 
+test("a record under the id from SQS ends once the message_id arrives", async (t) => {
+  const { inbox } = await database.consumer(t, pg);
+  const [fixed, other] = [recordOf(), recordOf()];
+  for (const record of [fixed, other]) await assert.rejects(inbox.handle({ ...record, messageAttributes: {} }, nothing));
+  assert.equal((await failing()).length, 2);
+  assert.equal(await inbox.handle(delivered(fixed, 3), nothing), "handled");
+  assert.deepEqual(await failing("message_id"), [[other.messageId]]);
+  await assert.rejects(inbox.handle({ ...recordOf(), messageId: "no UUID" }, fail));
+  assert.deepEqual(await failing("error_type"), [["no_message_id"], ["RangeError"]]);
+});
+
 test("each source has its own record, whatever its text", async (t) => {
   const { inbox } = await database.consumer(t, pg);
   const record = recordOf();

@@ -571,13 +571,15 @@ const noteFailureSQL = `SELECT outbox.note_failure(
 	message_type => NULLIF(CAST($5 AS text), ''),
 	error_type   => NULLIF(CAST($6 AS text), ''),
 	n_deliveries => NULLIF(CAST($7 AS integer), 0),
-	is_ignored   => false)
+	is_ignored   => false,
+	transport_id => CAST(NULLIF(CAST($8 AS text), '') AS uuid))
 	FROM outbox.limit_time(statement_ms => 1000, lock_ms => 500, idle_ms => 5000)`
 
 // note records a failure, and returns whether the message is finished or given up. It never fails a message.
 func (a *attempt) note(ctx context.Context, errorType string) (isFinished bool) {
 	// A message without a message_id blocks its FIFO group too. It is given up by the id from SQS.
-	id, err := canonicalID(cmp.Or(a.messageID, a.delivery.record.SQSMessageID))
+	sqsID, _ := canonicalID(a.delivery.record.SQSMessageID)
+	id, err := canonicalID(cmp.Or(a.messageID, sqsID))
 	if err != nil {
 		return false
 	}
@@ -586,7 +588,7 @@ func (a *attempt) note(ctx context.Context, errorType string) (isFinished bool) 
 
 	err = a.borrow(ctx, func(db session) error {
 		return db.queryAlone(ctx, &isFinished, noteFailureSQL,
-			a.consumer, inboxID(a.source, id), id, storable(a.source), storable(a.messageType), storable(errorType), a.receiveCount())
+			a.consumer, inboxID(a.source, id), id, storable(a.source), storable(a.messageType), storable(errorType), a.receiveCount(), sqsID)
 	})
 	if err != nil {
 		a.log(ctx, slog.LevelWarn, "could not record a failure", cmp.Or(sqlState(err), "connection"), err.Error())

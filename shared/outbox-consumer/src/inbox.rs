@@ -300,7 +300,7 @@ impl Driver for Inbox {
     async fn note_failure(&self, client: &mut Object, note: &Note) -> Result<bool, Failure> {
         let client: &mut tokio_postgres::Client = client;
         let noting = async {
-            let params: [(&(dyn ToSql + Sync), Type); 7] = [
+            let params: [(&(dyn ToSql + Sync), Type); 8] = [
                 (&self.consumer.name, Type::TEXT),
                 (&note.inbox_id, Type::TEXT),
                 (&note.message_id, Type::TEXT),
@@ -308,6 +308,7 @@ impl Driver for Inbox {
                 (&note.message_type, Type::TEXT),
                 (&note.error_type, Type::TEXT),
                 (&note.n_deliveries, Type::INT4),
+                (&note.transport_id, Type::TEXT),
             ];
             let begin = client.build_transaction().isolation_level(IsolationLevel::ReadCommitted);
             let transaction = begin.start().await?;

@@ -227,6 +227,7 @@ impl Driver for Inbox {
                     .bind(&note.message_type)
                     .bind(&note.error_type)
                     .bind(note.n_deliveries)
+                    .bind(&note.transport_id)
                     .fetch_one(&mut *transaction)
                     .await?;
             transaction.commit().await?;

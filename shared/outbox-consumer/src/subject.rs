@@ -26,6 +26,7 @@ pub(crate) struct Note {
     pub(crate) message_type: Option<String>,
     pub(crate) error_type: Option<String>,
     pub(crate) n_deliveries: Option<i32>,
+    pub(crate) transport_id: Option<String>,
 }
 
 impl<'a> Subject<'a> {
@@ -57,7 +58,8 @@ impl<'a> Subject<'a> {
     /// `None` if the record has no id at all. Without a failure, it says that a delivery begins.
     pub(crate) fn note(&self, failure: Option<&Failure>) -> Option<Note> {
         // A message without a `message_id` blocks its FIFO group too. It goes by the id from SQS.
-        let id = self.message_id.or_else(|| self.record.sqs_message_id.parse().ok())?;
+        let transport_id: Option<Uuid> = self.record.sqs_message_id.parse().ok();
+        let id = self.message_id.or(transport_id)?;
         let storable = |text: &String| text.replace('\0', "?");
         Some(Note {
             inbox_id: inbox_id(self.source.as_deref(), id).to_string(),
@@ -66,6 +68,7 @@ impl<'a> Subject<'a> {
             message_type: self.message_type.as_ref().map(storable),
             error_type: failure.map(|it| it.code.clone()),
             n_deliveries: self.record.n_deliveries(),
+            transport_id: transport_id.map(|id| id.to_string()),
         })
     }
 

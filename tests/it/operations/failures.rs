@@ -204,6 +204,19 @@ async fn the_purge_deletes_handled_and_forgotten_failures_and_keeps_the_others()
 }
 
 #[tokio::test]
+async fn another_inbox_id_ends_only_its_consumers_record_even_if_the_message_is_a_copy() {
+    let db = Database::fresh().await;
+    let error = "no_message_id";
+    keep_failing(&db, &[("billing", "sqs", error), ("mailer", "sqs", error)]).await;
+    db.run(&receive("billing", "a")).await;
+
+    for (consumer, name) in [("billing", "a"), ("mailer", "sqs")] {
+        db.run(&note(consumer, name, None).replace("false)", "false, md5('sqs')::uuid)")).await;
+    }
+    assert_eq!(troubled(&db).await, [&["mailer"][..], &[]]);
+}
+
+#[tokio::test]
 async fn a_success_neither_reads_nor_locks_the_failures() {
     let db = Database::fresh().await;
     keep_failing(&db, &[("billing", "a", "KeyError")]).await;

@@ -135,6 +135,17 @@ def test_an_unreadable_message_is_acknowledged_once_it_is_given_up(
     assert (effects(), caplog.messages) == ([], [])
 
 
+@only("psycopg", "psycopg2", "asyncpg")
+def test_a_record_under_the_id_from_sqs_ends_once_the_message_id_arrives(library: Library, failing: Failing) -> None:
+    inbox, fixed, other = library.inbox(), new_record(), new_record()
+    library.consume(inbox, [it | {"messageAttributes": {}} for it in (fixed, other)])
+    assert len(failing()) == 2
+    assert library.handle(inbox, delivered(fixed, 3)) == "handled"
+    assert failing("message_id::text") == [(other["messageId"],)]
+    library.consume(inbox, [new_record() | {"messageId": "no UUID"}], fail)
+    assert failing("error_type") == [("no_message_id",), ("LookupError",)]
+
+
 @only("psycopg")
 def test_each_source_has_its_own_record(library: Library, failing: Failing) -> None:
     inbox, record = library.inbox(), new_record()

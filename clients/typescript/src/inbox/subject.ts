@@ -40,10 +40,13 @@ export class Subject {
   /** The values for note_failure.sql, unless the record has no id at all. */
   failureValues(consumer: string, errorType: string | undefined, isIgnored: boolean): (string | null)[] | undefined {
     // A message without a message_id blocks its FIFO group too. It is given up by the id from SQS.
-    const id = this.messageId ?? transportFields(this.#record)["messaging.message.id"];
+    const given = transportFields(this.#record)["messaging.message.id"] ?? "";
+    const transportId = UUID.test(given) ? given : undefined;
+    const id = this.messageId ?? transportId;
     if (id === undefined || !UUID.test(id)) return undefined;
     const source = this.messageId && this.#attributes.outbox_source;
-    const values = [consumer, inboxId(source, id), id, source, this.#attributes.message_type, errorType, deliveriesOf(this.#record), isIgnored];
+    const type = this.#attributes.message_type;
+    const values = [consumer, inboxId(source, id), id, source, type, errorType, deliveriesOf(this.#record), isIgnored, transportId];
     return values.map((value) => (value === undefined ? null : String(value).replace(/[\0\p{Surrogate}]/gu, "?")));
   }
 }

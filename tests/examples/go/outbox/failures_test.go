@@ -145,6 +145,19 @@ func TestWithEveryDriverAnUnreadableMessageCanBeGivenUp(t *testing.T) {
 	})
 }
 
+func TestWithEveryDriverARecordUnderTheIDFromSQSEndsOnceTheMessageIDArrives(t *testing.T) {
+	withFailures(t, func(f failureTest) {
+		fixed, other := newRecord(), newRecord()
+		for _, record := range []Record{fixed, other} {
+			_ = f.deliver(Record{SQSMessageID: record.SQSMessageID, Body: record.Body}, 2, succeed)
+		}
+		f.expect("error_type", "no_message_id, no_message_id")
+
+		must(f.T, f.deliver(fixed, 3, succeed))
+		f.expect("message_id", other.SQSMessageID)
+	})
+}
+
 func TestAnUnreadableMessageFailsIfItIsSkippedOrItsContextIsDropped(t *testing.T) {
 	pool := connect(t)
 	for _, handle := range []func(context.Context, Received) error{

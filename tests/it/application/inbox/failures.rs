@@ -69,6 +69,19 @@ async fn a_failure_is_listed_until_the_message_of_its_own_source_is_handled() {
 }
 
 #[tokio::test]
+async fn a_record_under_the_id_from_sqs_ends_once_the_message_id_arrives() {
+    let (db, inbox) = set_up().await;
+    let (fixed, other) = (record("a", 3), record("b", 3));
+    for whole in [&fixed, &other] {
+        deliver(&inbox, &[&with(whole.clone(), "message_id", None)]).await;
+    }
+    assert_eq!(failing(&db, "error_type").await, ["no_message_id"; 2]);
+
+    assert_eq!(deliver(&inbox, &[&fixed]).await, counts(1, 0, 0, 0));
+    assert_eq!(failing(&db, "message_id").await, [other["messageId"].as_str().unwrap()]);
+}
+
+#[tokio::test]
 async fn a_handler_that_loses_its_connection_is_recorded_on_another() {
     let (db, inbox) = set_up().await;
     assert_eq!(deliver(&inbox, &[&record("lose", 1)]).await, counts(0, 0, 1, 0));

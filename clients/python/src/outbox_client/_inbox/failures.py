@@ -58,6 +58,7 @@ class Subject:
             "error_type": error_type,
             "n_deliveries": n_deliveries(self.record),
             "is_ignored": is_ignored,
+            "transport_id": self._transports_id(),
         }
         arguments = {name: _storable(value) for name, value in values.items()}
         return Call("note_failure", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")

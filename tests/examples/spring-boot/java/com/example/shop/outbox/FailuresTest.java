@@ -107,6 +107,17 @@ class FailuresTest extends LambdaTest {
   }
 
   @Test
+  void aRecordUnderTheIdFromSqsEndsOnceTheMessageIdArrives() {
+    attributes.remove("message_id");
+    assertThatIllegalArgumentException().isThrownBy(() -> listen(2, _ -> {}));
+    assertThat(failing("message_id")).containsExactly(SQS_ID);
+
+    attributes.put("message_id", ID);
+    assertThat(listen(3, _ -> {})).isTrue();
+    assertThat(failing("message_id")).isEmpty();
+  }
+
+  @Test
   void theIdOfAnotherTransportIsNotRecorded() {
     assertThatIllegalArgumentException()
         .isThrownBy(() -> inbox.handle("billing", Map.of("id", UUID.randomUUID()), () -> {}));

@@ -39,7 +39,8 @@ public class Inbox {
       """
       SELECT outbox.note_failure(
           CAST(:consumer AS text), CAST(:inboxId AS uuid), CAST(:id AS uuid), CAST(:source AS text),
-          CAST(:type AS text), CAST(:errorType AS text), CAST(:count AS integer), is_ignored => false)
+          CAST(:type AS text), CAST(:errorType AS text), CAST(:count AS integer), is_ignored => false,
+          transport_id => CAST(:sqsId AS uuid))
       FROM outbox.limit_time(statement_ms => 1000, lock_ms => 500, idle_ms => 5000)
       """;
   private static final int MESSAGES_PER_PURGE = 100;
@@ -242,7 +243,8 @@ public class Inbox {
                 .param("source", storable(source))
                 .param("type", storable(type))
                 .param("errorType", storable(errorType))
-                .param("count", receiveCount));
+                .param("count", receiveCount)
+                .param("sqsId", Objects.toString(parseId(sqsId), null)));
       } catch (RuntimeException failure) {
         var causes = causesOf(failure).toList().toString();
         LOG.warn("could not record a failure {}", fields(errorType(failure), causes));
