@@ -86,14 +86,16 @@ test("a follower and a copy that waits are no failures", async (t) => {
   assert.deepEqual(await failing("message_id"), [[idOf(head)]]);
 });
 
-test("an ignored message leaves no record", async (t) => {
+test("ignoring a message ends its record only at a known redelivery", async (t) => {
   const { inbox } = await database.consumer(t, pg);
   const record = recordOf();
   const event = { id: randomUUID(), "detail-type": "t", detail: { _outbox: { message_id: randomUUID(), message_type: "t" } } };
   for (const first of [record, event]) await assert.rejects(inbox.handle(first, { other: ignore }));
   assert.deepEqual(await failing(), [["no_handler", 1], ["no_handler", null]]);
-  for (const again of [delivered(record, 2), event, delivered(recordOf(), 9)]) assert.equal(await inbox.handle(again, { t: ignore }), "ignored");
-  assert.deepEqual(await stored(), []);
+  for (const first of [record, event]) assert.equal(await inbox.handle(first, { t: ignore }), "ignored");
+  assert.equal((await failing()).length, 2); // Neither has called the database.
+  for (const again of [delivered(record, 2), delivered(recordOf(), 9)]) assert.equal(await inbox.handle(again, { t: ignore }), "ignored");
+  assert.deepEqual([await failing(), (await stored()).length], [[["no_handler", null]], 1]);
 });
 
 test("a record under the id from SQS ends once the message_id arrives", async (t) => {

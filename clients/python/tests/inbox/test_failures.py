@@ -100,16 +100,19 @@ def test_a_follower_and_a_copy_that_waits_are_no_failures(library: Library, owne
 
 
 @only("psycopg", "asyncpg", "django")
-def test_an_ignored_message_leaves_no_record(library: Library, failing: Failing, owner: Any) -> None:
+def test_ignoring_a_message_ends_its_record_only_at_a_known_redelivery(library: Library, failing: Failing, owner: Any) -> None:
     inbox, record = library.inbox(), new_record()
     event = {"id": str(uuid4()), "detail-type": "t", "detail": {"_outbox": {"message_id": str(uuid4()), "message_type": TYPE}}}
     for first in ({"Records": [record]}, event):
         with pytest.raises(BatchFailed):
             wait(inbox.consume_events(first, None, {"other": ignore}))
     assert failing() == [("no_handler", 1), ("no_handler", None)]
-    for again in (delivered(record, 2), event, delivered(new_record(), 9)):
+    for first in (record, event):
+        assert wait(inbox.handle(first, {TYPE: ignore})) == "ignored"
+    assert len(failing()) == 2  # Neither has called the database.
+    for again in (delivered(record, 2), delivered(new_record(), 9)):
         assert wait(inbox.handle(again, {TYPE: ignore})) == "ignored"
-    assert owner.execute("TABLE outbox.inbox_failure").fetchall() == []
+    assert owner.execute("SELECT n_deliveries FROM outbox.inbox_failure").fetchall() == [{"n_deliveries": None}]
 
 
 @only("psycopg", "asyncpg", "sqlalchemy_psycopg", "django")

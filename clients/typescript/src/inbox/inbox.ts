@@ -153,7 +153,7 @@ export class Inbox<Tx, Options = never> {
     const note = (errorType?: string, isIgnored = false) => this.#note(new Subject(record, read), timeLeft, errorType, isIgnored);
     // An ignored message gets no inbox row, which would end the record of its earlier failures.
     const ignore = async () => {
-      if (deliveriesOf(record) !== 1) await note(undefined, true);
+      if ((deliveriesOf(record) ?? 1) > 1) await note(undefined, true);
       return IGNORED;
     };
     try {

@@ -158,7 +158,7 @@ class Consumer:
 
     async def _ignore(self, delivery: Delivery, record: object) -> HandleOutcome:
         """An ignored message gets no inbox row, which would end the record of its earlier failures."""
-        if n_deliveries(record) != 1:
+        if (n_deliveries(record) or 1) > 1:
             await self.note(delivery, record, is_ignored=True)
         return "ignored"
 
