@@ -40,7 +40,7 @@ Definers:
   move_if_overtaken: Producers may not read a message's group, or change its id. This renumbers only rows of their own transaction.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
   keep_targets: The relay may not write a destination's kept target. This changes it only where no operator is needed.
-  note_failure: Consumers may not read the inbox or the failures. This records one failure, and says only whether that message is finished.
+  note_failure: Consumers may not read the inbox or the failures. This records one failure, deletes some that are over, and says only whether that message is finished.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
   note_place: No role may write `outbox.place`, but the S3 locations that copied rows name must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.

@@ -72,7 +72,7 @@ DECLARE
         [25, "function", ["target_account"]],
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
-        [26, "function", ["do_note_failure", "give_up", "note_failure"]],
+        [26, "function", ["do_note_failure", "give_up", "note_failure", "purge_failures"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
         [26, "table", ["failing", "inbox_failure"]]
     ]';
@@ -1499,16 +1499,7 @@ BEGIN
     )
     SELECT count(*) INTO deleted FROM expired;
 
-    -- Failures that are over, in about eight random pages. A given-up message keeps its row for as long as its inbox row.
-    IF failure_pages > 0 THEN
-        DELETE FROM outbox.inbox_failure
-        WHERE ctid = ANY (ARRAY(
-            SELECT f.ctid FROM outbox.inbox_failure AS f TABLESAMPLE SYSTEM (least(100, 800.0 / failure_pages))
-            WHERE CASE WHEN (SELECT true FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id)
-                       THEN f.given_up_at IS NULL
-                       ELSE f.last_failed_at <= now() - interval '28 days' END
-            FOR UPDATE OF f SKIP LOCKED));
-    END IF;
+    PERFORM outbox.purge_failures(n_pages => 8);
     RETURN deleted;
 END
 $function$;
@@ -1522,6 +1513,26 @@ COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, 
 
 -- begin sql/schema/failures.sql
 -- Records a consumer's failures, and gives a failing message up.
+
+-- A given-up message keeps its row for as long as its inbox row.
+CREATE OR REPLACE FUNCTION outbox.purge_failures(n_pages integer) RETURNS void
+LANGUAGE plpgsql SET enable_seqscan = off SET enable_tidscan = on SET jit = off
+AS $function$
+DECLARE
+    all_pages CONSTANT bigint := pg_relation_size('outbox.inbox_failure') / current_setting('block_size')::integer;
+BEGIN
+    IF all_pages > 0 THEN
+        DELETE FROM outbox.inbox_failure
+        WHERE ctid = ANY (ARRAY(
+            SELECT f.ctid FROM outbox.inbox_failure AS f TABLESAMPLE SYSTEM (least(100, 100.0 * n_pages / all_pages))
+            WHERE CASE WHEN (SELECT true FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id)
+                       THEN f.given_up_at IS NULL
+                       ELSE f.last_failed_at <= now() - interval '28 days' END
+            FOR UPDATE OF f SKIP LOCKED));
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.purge_failures IS 'Part of outbox.purge_inbox and outbox.note_failure: deletes the failures that are over, in about that many random pages.';
 
 -- SQS's count of deliveries proves no failure, because it also rises for the messages behind a failed one in a batch. So this keeps its
 -- own count. A crash reports nothing, and is counted when the next delivery begins.
@@ -1570,6 +1581,14 @@ BEGIN
                  IS DISTINCT FROM (f.message_type, f.error_type) OR f.n_failures = 0 THEN now()
             ELSE f.classified_at
         END;
+
+    -- Not every inbox calls purge_inbox, so what fills the table also cleans it. That must not cost the record.
+    BEGIN
+        SET LOCAL lock_timeout = '1ms';
+        PERFORM outbox.purge_failures(n_pages => 2);
+    EXCEPTION WHEN OTHERS OR query_canceled THEN
+        NULL;
+    END;
     RETURN false;
 END
 $function$;
@@ -4520,7 +4539,7 @@ GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for,
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 
 -- A consumer records its failures, and can't read them. Operators give a message up.
-REVOKE EXECUTE ON FUNCTION outbox.note_failure, outbox.do_note_failure, outbox.give_up FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION outbox.note_failure, outbox.do_note_failure, outbox.purge_failures, outbox.give_up FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
 GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;

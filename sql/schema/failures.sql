@@ -1,5 +1,25 @@
 -- Records a consumer's failures, and gives a failing message up.
 
+-- A given-up message keeps its row for as long as its inbox row.
+CREATE OR REPLACE FUNCTION outbox.purge_failures(n_pages integer) RETURNS void
+LANGUAGE plpgsql SET enable_seqscan = off SET enable_tidscan = on SET jit = off
+AS $function$
+DECLARE
+    all_pages CONSTANT bigint := pg_relation_size('outbox.inbox_failure') / current_setting('block_size')::integer;
+BEGIN
+    IF all_pages > 0 THEN
+        DELETE FROM outbox.inbox_failure
+        WHERE ctid = ANY (ARRAY(
+            SELECT f.ctid FROM outbox.inbox_failure AS f TABLESAMPLE SYSTEM (least(100, 100.0 * n_pages / all_pages))
+            WHERE CASE WHEN (SELECT true FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id)
+                       THEN f.given_up_at IS NULL
+                       ELSE f.last_failed_at <= now() - interval '28 days' END
+            FOR UPDATE OF f SKIP LOCKED));
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.purge_failures IS 'Part of outbox.purge_inbox and outbox.note_failure: deletes the failures that are over, in about that many random pages.';
+
 -- SQS's count of deliveries proves no failure, because it also rises for the messages behind a failed one in a batch. So this keeps its
 -- own count. A crash reports nothing, and is counted when the next delivery begins.
 CREATE OR REPLACE FUNCTION outbox.do_note_failure(
@@ -47,6 +67,14 @@ BEGIN
                  IS DISTINCT FROM (f.message_type, f.error_type) OR f.n_failures = 0 THEN now()
             ELSE f.classified_at
         END;
+
+    -- Not every inbox calls purge_inbox, so what fills the table also cleans it. That must not cost the record.
+    BEGIN
+        SET LOCAL lock_timeout = '1ms';
+        PERFORM outbox.purge_failures(n_pages => 2);
+    EXCEPTION WHEN OTHERS OR query_canceled THEN
+        NULL;
+    END;
     RETURN false;
 END
 $function$;

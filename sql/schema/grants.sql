@@ -68,7 +68,7 @@ GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for,
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 
 -- A consumer records its failures, and can't read them. Operators give a message up.
-REVOKE EXECUTE ON FUNCTION outbox.note_failure, outbox.do_note_failure, outbox.give_up FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION outbox.note_failure, outbox.do_note_failure, outbox.purge_failures, outbox.give_up FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
 GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;

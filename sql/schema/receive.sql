@@ -127,16 +127,7 @@ BEGIN
     )
     SELECT count(*) INTO deleted FROM expired;
 
-    -- Failures that are over, in about eight random pages. A given-up message keeps its row for as long as its inbox row.
-    IF failure_pages > 0 THEN
-        DELETE FROM outbox.inbox_failure
-        WHERE ctid = ANY (ARRAY(
-            SELECT f.ctid FROM outbox.inbox_failure AS f TABLESAMPLE SYSTEM (least(100, 800.0 / failure_pages))
-            WHERE CASE WHEN (SELECT true FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id)
-                       THEN f.given_up_at IS NULL
-                       ELSE f.last_failed_at <= now() - interval '28 days' END
-            FOR UPDATE OF f SKIP LOCKED));
-    END IF;
+    PERFORM outbox.purge_failures(n_pages => 8);
     RETURN deleted;
 END
 $function$;

@@ -101,7 +101,11 @@ async fn only_consumers_record_failures_and_only_operators_read_them_or_give_up(
             "SELECT outbox.give_up('billing', ARRAY[md5('a')::uuid], 'ada', '{}', 'r')",
             "outbox_admin",
         ),
-        (&record.replace("note_failure", "do_note_failure"), "nobody"),
+        (
+            &record.replace("note_failure", "do_note_failure").replace("false)", "false, NULL)"),
+            "nobody",
+        ),
+        ("SELECT outbox.purge_failures(1)", "nobody"),
         ("DELETE FROM outbox.inbox_failure", "nobody"),
         ("UPDATE outbox.failing SET n_failures = 0", "nobody"),
     ];

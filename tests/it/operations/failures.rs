@@ -189,18 +189,42 @@ async fn a_handled_message_does_not_fail_again_when_its_inbox_row_expires() {
 #[tokio::test]
 async fn the_purge_deletes_handled_and_forgotten_failures_and_keeps_the_others() {
     let db = Database::fresh().await;
-    keep_failing(&db, &[("forgotten", "a", "E"), ("returned", "a", "E")]).await;
+    keep_failing(&db, &[("returned", "a", "E")]).await;
     age(&db, "26 days").await;
     assert_all_is_well(&db).await;
     db.run(&note("returned", "a", Some("E"))).await;
     assert_eq!(troubled(&db).await, [&[][..], &["returned"]]);
 
-    keep_failing(&db, &[("handled", "a", "E"), ("given_up", "a", "E")]).await;
+    keep_failing(&db, &[("forgotten", "a", "E"), ("handled", "a", "E"), ("given_up", "a", "E")])
+        .await;
+    db.run("UPDATE outbox.inbox_failure SET last_failed_at = now() - interval '29 days' WHERE consumer = 'forgotten'").await;
     db.run(&receive("handled", "a")).await;
     db.run("SELECT outbox.give_up('given_up', ARRAY[md5('a')::uuid], 'ada', '{}', 'void')").await;
     db.run("SELECT outbox.purge_inbox()").await;
     let left = "SELECT string_agg(consumer, ' ' ORDER BY consumer) FROM outbox.inbox_failure";
     assert_eq!(db.value::<String>(left).await, "given_up returned");
+}
+
+#[tokio::test]
+async fn a_new_failure_deletes_those_that_are_over_and_never_waits_or_fails_for_that() {
+    let db = Database::fresh().await;
+    let consumers = ["forgotten", "given_up", "handled", "locked", "open"];
+    keep_failing(&db, &consumers.map(|consumer| (consumer, "a", "E"))).await;
+    db.run("UPDATE outbox.inbox_failure SET last_failed_at = now() - interval '29 days' WHERE consumer = 'forgotten'").await;
+    db.run("SELECT outbox.give_up('given_up', ARRAY[md5('a')::uuid], 'ada', '{}', 'void')").await;
+    db.run(&receive("handled", "a")).await;
+    db.run(&receive("locked", "a")).await;
+    let other = db.connect().await;
+    let lock = "BEGIN; SELECT FROM outbox.inbox_failure WHERE consumer = 'locked' FOR UPDATE";
+    other.batch_execute(lock).await.unwrap();
+
+    db.run(&note("new", "a", Some("E"))).await;
+    let left = "SELECT string_agg(consumer, ' ' ORDER BY consumer) FROM outbox.inbox_failure";
+    assert_eq!(db.value::<String>(left).await, "given_up locked new open");
+
+    db.run("DROP FUNCTION outbox.purge_failures").await;
+    db.run(&note("newer", "a", Some("E"))).await;
+    assert_eq!(db.value::<String>(left).await, "given_up locked new newer open");
 }
 
 #[tokio::test]

@@ -230,6 +230,7 @@ pub(super) const CLOSED: &[&str] = &[
     "oldest_transaction",
     "order_message",
     "prepare_bookmark",
+    "purge_failures",
     "purge_inbox",
     "read_bookmark",
     "receive",
