@@ -114,7 +114,7 @@ impl<'a, D: Driver> Batch<'a, D> {
                 continue;
             }
 
-            // A note that has failed has also cost the connection.
+            // A note that has failed may have cost the connection.
             let is_connected = self.connect().await;
             let Some(connection) = self.connection.take().filter(|_| is_connected) else {
                 self.skip(record);
@@ -276,7 +276,9 @@ impl<'a, D: Driver> Batch<'a, D> {
                     outbox.message.id = note.message_id,
                     "could not record a failure"
                 );
-                self.discard_connection();
+                if failure.is_of_connection() {
+                    self.discard_connection();
+                }
                 false
             }
         }

@@ -88,6 +88,14 @@ impl Failure {
         )
     }
 
+    /// Whether a statement may still be running, the connection is lost, or its server has become a
+    /// replica.
+    pub(crate) fn is_of_connection(&self) -> bool {
+        matches!(&*self.code, "timeout" | "connection" | "25006" | "25P03" | "25P04")
+            || self.code.starts_with("08")
+            || self.code.starts_with("57P")
+    }
+
     /// Describes the first error in the chain that has something safe to log.
     pub(crate) fn of(error: &(dyn Error + 'static)) -> Self {
         let chain = std::iter::successors(Some(error), |&error| error.source());

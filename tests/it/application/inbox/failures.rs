@@ -167,6 +167,26 @@ async fn a_copy_that_waits_in_vain_for_a_slow_delivery_is_no_failure() {
 }
 
 #[tokio::test]
+async fn a_note_that_the_database_refuses_keeps_its_connection() {
+    let (db, inbox) = set_up().await;
+    db.run("DROP FUNCTION outbox.note_failure").await;
+    db.run("ALTER TABLE effect ADD pid integer DEFAULT pg_backend_pid()").await;
+
+    for (body, receive_count) in [("a", 1), ("fail", 1), ("b", 3)] {
+        deliver(&inbox, &[&record(body, receive_count)]).await;
+    }
+    assert_eq!(effects(&db).await, ["a", "b"]);
+    assert_eq!(db.value::<i64>("SELECT count(DISTINCT pid) FROM effect").await, 1);
+}
+
+#[tokio::test]
+async fn a_note_that_finds_a_replica_leaves_its_message_a_new_connection() {
+    let (_db, inbox) = set_up().await;
+    let records = [&record("fail over", 1), &record("a", 3)];
+    assert_eq!(deliver(&inbox, &records).await, counts(2, 0, 0, 0));
+}
+
+#[tokio::test]
 async fn a_failure_is_logged_with_the_fields_of_every_language_even_if_it_cannot_be_recorded() {
     let (db, inbox) = set_up().await;
     db.run("DROP FUNCTION outbox.note_failure").await;
