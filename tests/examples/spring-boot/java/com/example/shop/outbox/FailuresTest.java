@@ -5,6 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.awspring.cloud.sqs.support.converter.SqsHeaderMapper;
 import java.io.IOException;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.Semaphore;
@@ -148,6 +149,23 @@ class FailuresTest extends LambdaTest {
   void aMessageThatIsNotTriedIsNoFailure() {
     assertThat(invoke(event(5), 0, _ -> {}).reported()).containsExactly(SQS_ID);
 
+    assertThat(failing("message_id")).isEmpty();
+  }
+
+  @Test
+  void aThirdDeliveryWaitsForAConnectionOnlyOnce() throws SQLException {
+    pool.setConnectionTimeout(1000);
+
+    try (var _ = pool.getConnection()) {
+      var result = invoke(event(3), 60_000, _ -> {});
+
+      assertThat(result.reported()).containsExactly(SQS_ID);
+      assertThat(result.log()) // Each wait ends in a line.
+          .singleElement()
+          .asString()
+          .startsWith("message failed")
+          .contains("Connection is not available");
+    }
     assertThat(failing("message_id")).isEmpty();
   }
 

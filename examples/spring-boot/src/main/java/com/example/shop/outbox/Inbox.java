@@ -17,6 +17,7 @@ import javax.sql.DataSource;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.boot.json.JsonWriter;
+import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.stereotype.Component;
@@ -226,7 +227,10 @@ public class Inbox {
       }
     }
 
-    /** Returns whether the message is finished or given up. It never fails a message. */
+    /**
+     * Returns whether the message is finished or given up. It throws only if a delivery begins and
+     * gets no connection, because the handler would wait for one all over again.
+     */
     private boolean note(String errorType) {
       // A message without a message_id blocks its FIFO group too. It goes by the id from SQS.
       UUID knownId = id != null ? id : parseId(sqsId);
@@ -246,6 +250,11 @@ public class Inbox {
                 .param("count", receiveCount)
                 .param("sqsId", Objects.toString(parseId(sqsId), null)));
       } catch (RuntimeException failure) {
+        if (errorType == null
+            && (failure instanceof CannotCreateTransactionException
+                || failure instanceof CannotGetJdbcConnectionException)) {
+          throw failure;
+        }
         var causes = causesOf(failure).toList().toString();
         LOG.warn("could not record a failure {}", fields(errorType(failure), causes));
         return false;
