@@ -132,8 +132,8 @@ pub(crate) enum Verb {
     /// Delete old sent messages, as the deployed purge does
     ///
     /// Uses the retention and the archive that the deployed purge has recorded, unless you set
-    /// OUTBOX_RETENTION_HOURS or OUTBOX_ARCHIVE. If no purge has run yet, you must set the
-    /// retention, and it deletes without an archive unless you set that too. It doesn't ask, so
+    /// OUTBOX_RETENTION_HOURS or OUTBOX_ARCHIVE. If no deployed purge has run yet, you must set
+    /// the retention, and it deletes without an archive unless you set that too. It doesn't ask, so
     /// check with --dry-run first.
     Purge(PurgeArgs),
     /// Show the backlog, the last runs and any problems

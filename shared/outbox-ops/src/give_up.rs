@@ -128,18 +128,12 @@ pub struct FailureCause {
 }
 
 impl GiveUp {
-    /// Checks that it names a consumer, and has no empty filter. Unless it only counts, it needs a
+    /// Checks that it has no empty filter. Unless it only counts, it needs a
     /// filter and a reason.
     pub fn check(&self) -> Result<(), VerbError> {
-        let FailureSelection { consumer, message_id, message_type, code, .. } = &self.selection;
+        let FailureSelection { message_id, message_type, code, sent_by, .. } = &self.selection;
         let has_filter = message_id.is_some() || message_type.is_some() || code.is_some();
-        let problem = if consumer.is_empty() {
-            "give-up needs the name of a consumer, for example `consumer` billing"
-        } else if [message_type, code, &self.selection.sent_by]
-            .into_iter()
-            .flatten()
-            .any(String::is_empty)
-        {
+        let problem = if [message_type, code, sent_by].into_iter().flatten().any(String::is_empty) {
             "a filter is empty: give it a value, or leave it out"
         } else if !self.dry_run && !has_filter {
             "select the messages by `message_id`, `type` or `code`"

@@ -24,6 +24,7 @@ use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::{age_seconds, optional_time, time};
 use crate::show::history::History;
 use crate::show::message::MessageState;
+use crate::status::inbox::InboxSize;
 use crate::status::{self, Status};
 
 /// Which message to show, and whether with its content.
@@ -191,13 +192,19 @@ impl Show {
         let sent_ids = self.sent_ids(&rows);
         let consumers = receipts::find(store, &sent_ids, self.sent_by.as_deref()).await?;
         let is_received = consumers.as_ref().is_some_and(|found| !found.is_empty());
+        // The inbox keeps a handled message under a key that includes its source.
+        let may_have_source = messages.is_empty()
+            && self.message_id.is_some()
+            && self.sent_by.is_none()
+            && InboxSize::find(store).await.is_ok_and(|inbox| inbox.is_some());
         let advice = messages.is_empty().then(|| {
             if !copies.is_empty() {
                 "the original was sent and purged, but a replay has copied it".to_owned()
             } else if is_received && history.entries.is_empty() {
                 "it came from another database, or was sent and purged".to_owned()
             } else {
-                not_there(&history, self.message_id.is_some())
+                let hint = if may_have_source { MAY_HAVE_SOURCE } else { "" };
+                not_there(&history, self.message_id.is_some()) + hint
             }
         });
         // A login that may read messages but not runs still gets the rest.
@@ -230,6 +237,9 @@ impl Show {
         store.guarded(sql!("show/show.sql", id, message_id, headers, payload)).await
     }
 }
+
+const MAY_HAVE_SOURCE: &str =
+    ". If a consumer here got it from one of many outboxes, add --sent-by SOURCE";
 
 /// Says where a missing message may be, or what else its id may mean.
 fn not_there(history: &History, is_message_id: bool) -> String {

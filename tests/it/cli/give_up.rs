@@ -46,7 +46,13 @@ async fn status_names_a_failing_consumer_and_is_healthy_after_the_give_up() {
     let screen = expect(&db, "status", 0, &["healthy", "no message is failing"]).await;
     assert!(!screen.contains("relay"), "{screen}");
     expect(&db, &show, 0, &["billing: given up at", " by ada", ": void"]).await;
-    expect(&db, &format!("show {}", id_of(&db, "b").await), 1, &["no such message"]).await;
+    expect(
+        &db,
+        &format!("show {}", id_of(&db, "b").await),
+        1,
+        &["no such message", "add --sent-by SOURCE"],
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use indicatif::ProgressBar;
 use outbox_ops::{Failure, GiveUp, GivenUp, Request, name_in_words};
+use outbox_runtime::advice::Command;
 
 use crate::args::GiveUpArgs;
 use crate::backend::Backend;
@@ -57,7 +58,10 @@ pub(crate) async fn run(
 
 fn count(preview: &GivenUp, consumer: &str) -> String {
     if preview.matched == 0 {
-        return format!("no failing message of {consumer} matches");
+        return format!(
+            "no failing message of {consumer} matches. On the consumer's own database, {} lists them",
+            Command::new("status")
+        );
     }
     let rows = preview.causes.iter().map(|of| {
         let cause = cause(of.message_type.as_deref(), of.error_type.as_deref());

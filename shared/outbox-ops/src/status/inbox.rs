@@ -16,7 +16,7 @@ pub struct InboxSize {
 }
 
 impl InboxSize {
-    pub(super) async fn find(store: &Store) -> Result<Option<Self>, Error> {
+    pub(crate) async fn find(store: &Store) -> Result<Option<Self>, Error> {
         let mut found: Vec<Self> = store.query(sql!("inbox_size.sql")).await?;
         Ok(found.pop())
     }
