@@ -81,8 +81,8 @@ site: ## Build the manual as a website in target/site/html, and check its links
 ##@ Check one part (contributing/testing.md says which)
 .PHONY: check-clients check-examples check-infra check-console check-features check-local check-released check-newest check-deny audit
 
-check-clients: up build ## Test the packages and their guides (ONLY=python or typescript, LOWEST=1: the oldest libraries)
-	@$(WITH_SERVERS) $(call for_each,python typescript,clients/$$part/check$(if $(LOWEST),-lowest))
+check-clients: up build ## Test the packages and their guides (ONLY=python, typescript or workers, LOWEST=1: the oldest libraries)
+	@$(WITH_SERVERS) $(call for_each,python typescript$(if $(LOWEST),, workers),clients/$$part/check$(if $(LOWEST),-lowest))
 
 EXAMPLES := $(patsubst tests/examples/%/check,%,$(wildcard tests/examples/*/check))
 

@@ -11,6 +11,20 @@ export function deadline(ms: number): AbortSignal {
   return RealAbortSignal.timeout(ms > 0 ? Math.min(Math.ceil(ms), LONGEST_MS) : 0);
 }
 
+/** Calls back after this time, unless the result is called first. The process stays alive until then. */
+export function schedule(ms: number, callback: () => void): () => void {
+  const timer = ms === Infinity ? undefined : setTimeout(callback, Math.min(Math.max(Math.ceil(ms), 0), LONGEST_MS));
+  return () => clearTimeout(timer);
+}
+
+/** Ends early if the signal aborts. */
+export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const cancel = schedule(ms, resolve);
+  // Node warns about more than ten listeners on one signal.
+  return signal ? until(RealAbortSignal.any([signal]), promise).catch(cancel) : promise;
+}
+
 /** Settles as the work does, or rejects when the signal aborts. The process stays alive until then. */
 export function until<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   const keepAlive = setTimeout(() => {}, LONGEST_MS);

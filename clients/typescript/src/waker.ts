@@ -111,7 +111,7 @@ export class Waker {
 }
 
 /** AWS's own messages are left out, because the one about a wrong signature quotes the session token. */
-function causeOf(error: NodeJS.ErrnoException | undefined): string | undefined {
+export function causeOf(error: NodeJS.ErrnoException | undefined): string | undefined {
   if (typeof error?.code === "string") return error.code;
   const isVague = error instanceof SetupError || error?.name === "Error" || error?.name === "TypeError";
   return isVague && !("$fault" in error) ? error.message : error?.name;
@@ -144,7 +144,7 @@ async function connect(queueUrl: string, given: AwsClient | undefined): Promise<
 }
 
 /** The AWS region in a queue's URL, if it names one. The rules are those of shared/outbox/src/target.rs. */
-function regionOf(queueUrl: string): string | undefined {
+export function regionOf(queueUrl: string): string | undefined {
   const host = new URL(queueUrl).hostname;
   if (host === "queue.amazonaws.com") return "us-east-1";
   const found = /^(?:vpce-[^.]+\.)?sqs(?:-fips)?\.([^.]+)/.exec(host) ?? /^([^.]+)\.queue\./.exec(host);

@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { createQueue, endpoint, sqs } from "./support/aws.js";
 import { createDatabase, type Database } from "./support/database.js";
 import { inCheckout, run } from "./support/environment.js";
-import { countingProxy, listen, withPort } from "./support/network.js";
+import { listen, withPort } from "./support/network.js";
 
 /** The commands that can't run as written, and what runs in their place. install.test.ts covers the installs. */
 const SUBSTITUTES: [RegExp, string][] = [
@@ -188,61 +188,24 @@ test("the guide for TypeScript works with Drizzle, after an earlier migration", 
     assert.equal((await database.owner.query("TABLE receipts")).rowCount, 1);
   });
 
-  /** Runs the page's worker with shorter times, until its handler has stored a receipt. `before` is the handler's first code. */
-  async function runWorker(t: TestContext, ids: string[], before: string, env: Record<string, string>) {
+  await t.test("its worker outlives an unanswered request and a bad message, and exits at SIGTERM", async (t) => {
     await database.owner.query("TRUNCATE receipts");
     const queue = await createQueue(t);
-    for (const id of ids) {
+    for (const id of ["not a UUID", crypto.randomUUID()]) {
       const [message_id, message_type] = [crypto.randomUUID(), "order.placed.v1"].map((StringValue) => ({ DataType: "String", StringValue }));
       await sqs.sendMessage({ QueueUrl: queue.url, MessageBody: JSON.stringify({ id }), MessageAttributes: { message_id, message_type } as never });
     }
-    const handler = `async (tx, message) => {
-      console.log("delivery", record.Attributes.ApproximateReceiveCount);
-      ${before};
-      await handlers["order.placed.v1"](tx, message);
-      process.kill(process.pid, "SIGTERM");
-      await sleep(300);
-    }`;
-    const changes = {
-      "120_000": "6000",
-      "30_000": "6000",
-      "visibilityTimeout: 60": "visibilityTimeout: 3, waitTimeSeconds: 1",
-      "heartbeatInterval: 20": "heartbeatInterval: 1",
-      "sleep(5000)": 'sleep(0, "paused").then(console.log)',
-      "record, handlers,": `record, ${handler},`,
-    };
-    let worker = readFileSync(join(cwd, "src/worker.ts"), "utf8");
-    for (const [text, replacement] of Object.entries(changes)) {
-      assert(worker.includes(text), text);
-      worker = worker.replace(text, replacement);
-    }
-    writeFileSync(join(cwd, "src/stopping.ts"), worker);
+    const stopping = `import { handlers } from "./consumer.js";
+      const add = handlers["order.placed.v1"];
+      handlers["order.placed.v1"] = async (tx, message) => (await add(tx, message)) && process.kill(process.pid, "SIGTERM");
+      await import("./worker.js");`;
+    writeFileSync(join(cwd, "src/stopping.ts"), stopping);
+    const env = { DATABASE_URL: database.ownerUrl, ORDERS_QUEUE_URL: queue.url, AWS_ENDPOINT_URL: await ignoringFirstRequest(t) };
+    await run("tsx", ["src/stopping.ts"], { cwd, env });
 
-    const output = await run("tsx", ["src/stopping.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl, ORDERS_QUEUE_URL: queue.url, ...env } });
     assert.equal((await database.owner.query("TABLE receipts")).rowCount, 1);
     const { Attributes } = await sqs.getQueueAttributes({ QueueUrl: queue.url, AttributeNames: ["All"] });
-    return { output, left: Number(Attributes?.ApproximateNumberOfMessages) + Number(Attributes?.ApproximateNumberOfMessagesNotVisible) };
-  }
-
-  await t.test("its worker outlives an unanswered request and a bad message, and finishes its message at SIGTERM", async (t) => {
-    const { left } = await runWorker(t, ["not a UUID", crypto.randomUUID()], "", { AWS_ENDPOINT_URL: await ignoringFirstRequest(t) });
-    assert.equal(left, 1);
-  });
-
-  await t.test("its worker receives nothing during an outage, hides a slow message, and ends a hung handler", async (t) => {
-    let refusals = 3;
-    const proxy = await countingProxy(database.ownerUrl, (_, client) => refusals-- > 0 && client.destroy());
-    t.after(proxy.close);
-    // Without the heartbeat, the message would be visible again after three seconds.
-    const hangOnce = `if (record.Attributes.ApproximateReceiveCount === "1") {
-      await sleep(4000);
-      const { SQS } = await import("@aws-sdk/client-sqs");
-      const { Messages = [] } = await new SQS().receiveMessage({ QueueUrl: process.env.ORDERS_QUEUE_URL });
-      console.log("visible", Messages.length);
-      await new Promise(() => {});
-    }`;
-    const { output, left } = await runWorker(t, [crypto.randomUUID()], hangOnce, { DATABASE_URL: proxy.url });
-    assert.deepEqual([output.trim().split("\n"), left], [["paused", "paused", "paused", "delivery 1", "visible 0", "delivery 2"], 0]);
+    assert.equal(Number(Attributes?.ApproximateNumberOfMessages) + Number(Attributes?.ApproximateNumberOfMessagesNotVisible), 1);
   });
 });
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { after, test } from "node:test";
-import { type Handler, ignore, NoHandlerError, readMessage } from "outbox-relay-client";
+import { type Handler, type Handlers, ignore, NoHandlerError, type ReceivedMessage, readMessage } from "outbox-relay-client";
 import { sqsRecord } from "outbox-relay-client/testing";
 import { createConsumerDatabase, REPORTING } from "./support/consumer.js";
 import { libraries } from "./support/libraries.js";
@@ -102,3 +102,60 @@ test("malformed handlers are refused before any message is tried", async (t) => 
   }
   assert.deepEqual(log, []);
 });
+
+test("a typed inbox checks the keys of its handlers, and types their payloads", async (t) => {
+  interface Received {
+    placed: { id: string; at: Date; lines: { cents: number }[] };
+    viewed: object;
+  }
+  const inbox = (await database.consumer(t, pg)).inbox.typed<Received>();
+  const record = () => sqsRecord({ messageType: "placed", payload: { id: "a", at: new Date(0), lines: [{ cents: 5 }] } });
+  const seen: unknown[] = [];
+  await inbox.handle(record(), {
+    async placed(_, message) {
+      seen.push(message.json().at satisfies string, message.json().lines[0]?.cents.toFixed(), message.json<{ id: string }>().id);
+      // @ts-expect-error The payload has another type.
+      const wrong: { id: number } = message.json();
+      return wrong;
+    },
+    viewed: ignore,
+    "*": async (_, message) => message.text(),
+  });
+  assert.deepEqual(seen, ["1970-01-01T00:00:00.000Z", "5", "a"]);
+
+  const untyped = async (_: unknown, message: ReceivedMessage) => message.json<{ id: string }>().id;
+  const annotated: Handlers<unknown, Received> = { placed: untyped };
+  for (const handlers of [annotated, untyped]) assert.equal(await inbox.handle(record(), handlers), "handled");
+  const misspelt = { viewed: untyped, plcaed: untyped };
+  // @ts-expect-error A key is misspelt, in a constant.
+  await assert.rejects(inbox.handle(record(), misspelt), NoHandlerError);
+  // @ts-expect-error A key is misspelt.
+  await assert.rejects(inbox.consumeEvents({ Records: [record()] }, undefined, { plcaed: untyped }), /no_handler/);
+  // @ts-expect-error A key is misspelt.
+  await assert.rejects(inbox.consume({ Records: [record()] }, undefined, misspelt), /no_handler/);
+  // @ts-expect-error A key is misspelt.
+  await assert.rejects(inbox.work("no URL", misspelt));
+});
+
+test("handle has five minutes, unless its timeout is Infinity", async (t) => {
+  const { inbox, sql } = await database.consumer(t, pg);
+  const minutes: Handlers<unknown> = (tx) => sql(tx)`INSERT INTO effect SELECT round(extract(epoch FROM current_setting('statement_timeout')::interval) / 60)`;
+  for (const options of [{}, { timeoutMs: Infinity }]) await inbox.handle(recordOf("t"), minutes, options);
+  assert.deepEqual(await database.effects(), ["0", "5"]);
+});
+
+for (const [name, connect] of Object.entries(libraries)) {
+  test(`${name}: a collision is retried in place a few times, also at the commit`, async (t) => {
+    const { inbox, sql, write, log } = await database.consumer(t, connect);
+    await database.owner.query(`
+      CREATE OR REPLACE FUNCTION collide() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE serialization_failure; END $$;
+      CREATE CONSTRAINT TRIGGER collide AFTER INSERT ON effect INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.text = 'collides') EXECUTE FUNCTION collide()`);
+    t.after(() => database.owner.query("DROP TRIGGER collide ON effect"));
+    let tries = 0;
+    const deadlock = (tx: unknown) => sql(tx)`DO $$ BEGIN RAISE deadlock_detected; END $$`;
+    await inbox.consume({ Records: [recordOf("t")] }, undefined, (tx) => (++tries === 1 ? deadlock(tx) : write(tx, tries === 2 ? "collides" : "a")));
+    assert.deepEqual([tries, await database.effects(), log.length], [3, ["a"], 1]);
+    await assert.rejects(inbox.handle(recordOf("t"), async (tx) => ++tries && deadlock(tx)));
+    assert.equal(tries, 3 + 5);
+  });
+}

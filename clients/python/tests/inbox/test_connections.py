@@ -1,8 +1,11 @@
 """What an inbox takes as its database, how it reconnects, and how it cleans up."""
 
 import asyncio
+import socket
+import sys
 from contextlib import ExitStack, closing
 from datetime import timedelta
+from functools import partial
 from typing import Any
 from unittest.mock import MagicMock, create_autospec
 from urllib.parse import urlsplit
@@ -141,6 +144,35 @@ def test_recording_a_message_waits_for_a_lock_only_half_of_the_time(
         owner.execute(lock.format(read_message(record).message_id))
         assert library.consume(inbox, [record], context=lambda_context(6000)) == [record["messageId"]]
     assert "canceling statement due to lock timeout" in caplog.text
+
+
+def tcp_options(tx: Any) -> list[int]:
+    """Of the driver's connection behind a handler's connection or session."""
+    if hasattr(tx, "get_bind"):
+        tx = getattr(tx, "sync_session", tx).connection().connection.driver_connection
+    tx = tx.connection if hasattr(tx, "alias") else tx
+    number = (tx if hasattr(tx, "fileno") else tx._transport.get_extra_info("socket")).fileno()
+    with socket.fromfd(number, socket.AF_INET, socket.SOCK_STREAM) as tcp:
+        options = [getattr(socket, name) for name in ("TCP_KEEPIDLE", "TCP_USER_TIMEOUT")]
+        return [tcp.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE), *(tcp.getsockopt(socket.IPPROTO_TCP, it) for it in options)]
+
+
+def options_in_handler(library: Library) -> list[int]:
+    async def handler(tx: Any, _: object) -> None:
+        found.extend(await tx.run_sync(tcp_options) if hasattr(tx, "run_sync") else tcp_options(tx))
+
+    found: list[int] = []
+    library.handle(library.inbox(), new_record(), handler)
+    return found
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has TCP_USER_TIMEOUT")
+def test_the_kernel_watches_each_connection_unless_the_user_has_other_values(library: Library, producer_url: str) -> None:
+    assert options_in_handler(library) == [1, 10, 15_000]
+    cases: list[Any] = [({"keepalives_idle": 77, "tcp_user_timeout": 99_000}, [1, 77, 99_000]), ({"keepalives": 0}, [0, 10, 15_000])]
+    for own, expected in cases:
+        with closing(Library(partial(psycopg.connect, producer_url, **own))) as other:
+            assert options_in_handler(other) == expected
 
 
 @only("asyncpg_function")

@@ -1,4 +1,4 @@
-"""Handlers by type, and the timeout of `handle`."""
+"""Handlers by type, the timeout of `handle`, and its retries."""
 
 import asyncio
 import json
@@ -108,3 +108,25 @@ def test_a_handler_that_awaits_a_cancelled_task_fails_only_its_message(library: 
 
     with pytest.raises(NotCommitted, match="cancelled task"):
         wait(library.inbox().handle(new_record(), handler, timeout=timedelta(minutes=1)))
+
+
+@only("psycopg", "asyncpg", "sqlalchemy_psycopg", "django")
+def test_handle_has_five_minutes_unless_its_timeout_is_none(library: Library, effects: Effects) -> None:
+    minutes = "INSERT INTO effect SELECT round(extract(epoch FROM current_setting('statement_timeout')::interval) / 60)"
+    for options in ({}, {"timeout": None}):
+        wait(library.inbox().handle(new_record(), library.native(lambda tx, _: library.execute(tx, minutes)), **options))
+    assert effects() == ["0", "5"]
+
+
+@pytest.mark.parametrize("state", ["40001", "40P01"])
+def test_a_collision_is_retried_in_place_a_few_times(library: Library, effects: Effects, owner: Any, state: str) -> None:
+    async def handler(tx: Any, message: ReceivedMessage) -> None:
+        tries.append(message.text())
+        await library.write_body(tx, message)
+        if message.text() == "always" or tries.count("twice") <= 2:
+            await library.execute(tx, f"DO $$ BEGIN RAISE SQLSTATE '{state}'; END $$")
+
+    always, tries = new_record("always"), list[str]()
+    assert library.consume(library.inbox(), [new_record("twice"), always], handler) == [always["messageId"]]
+    assert (effects(), tries) == (["twice"], ["twice"] * 3 + ["always"] * 5)
+    assert owner.execute("SELECT error_type, n_failures FROM outbox.failing").fetchall() == [{"error_type": state, "n_failures": 1}]

@@ -1,4 +1,4 @@
-"""`work` on LocalStack. test_worker_processes.py kills it and its database."""
+"""`work` on LocalStack. clients/workers has the scenarios that it shares with TypeScript's."""
 
 import asyncio
 import json
@@ -20,7 +20,7 @@ import flask
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError
 
-from outbox_client import Inbox, NotCommitted, ReceivedMessage, SetupError, ignore
+from outbox_client import Inbox, NotCommitted, OutboxError, ReceivedMessage, SetupError, ignore
 
 from .. import servers
 from ..clients import wait
@@ -36,6 +36,7 @@ BOTH_KINDS = ("psycopg_function", "asyncpg")
 @pytest.fixture
 def new_queue(sqs: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[NewQueue]:
     monkeypatch.setattr("outbox_client._inbox.worker.queue._WAIT_SECONDS", 1)
+    monkeypatch.setattr("outbox_client._inbox.worker.exit._N_CHECKS", 0)  # It would end pytest while a later test waits for a thread.
     with ExitStack() as queues:
         yield lambda visibility=600, **options: queues.enter_context(closing(ConsumerQueue(sqs, visibility=visibility, **options)))
 
@@ -117,17 +118,20 @@ def test_four_handlers_run_at_once_and_a_backlog_takes_few_calls(library: Librar
 @only(*BOTH_KINDS)
 def test_messages_that_run_or_wait_stay_invisible_and_get_their_whole_timeout(library: Library, new_queue: NewQueue, sqs: Any) -> None:
     queue = new_queue(visibility=4, deliveries=1)
-    queue.send(*"abc")
+    queue.send("quick", "quick", "quick", *"abc")  # After quick ones, it receives ahead.
 
     def poll_beside() -> bool:
         """It would move a visible message to the dead-letter queue."""
-        return bool(started) and not sqs.receive_message(QueueUrl=queue.url).get("Messages") and queue.is_empty()
+        if not queue.counts()[0]:
+            has_all.set()
+        return has_all.is_set() and not sqs.receive_message(QueueUrl=queue.url).get("Messages") and queue.is_empty()
 
-    async def handler(*_: object) -> None:
-        started.append(None)
-        await sleep(library, 2.5)
+    async def handler(_: object, message: ReceivedMessage) -> None:
+        if message.text() != "quick":
+            started.append(None)
+            await sleep(library, 2.5)
 
-    started: list[None] = []
+    started, has_all = list[None](), threading.Event()
     work_until(poll_beside, library, queue, handler, concurrency=1, timeout=timedelta(seconds=5))
     assert (len(started), queue.dead_bodies()) == (3, [])
 
@@ -137,7 +141,7 @@ def test_a_bad_message_takes_none_of_its_fifo_group_to_the_dead_letter_queue(lib
     queue = new_queue(visibility=2, is_fifo=True, deliveries=2)
     queue.send("a1", "bad'", "a2", "a3", group="a")
     queue.send("b1", "b2", group="b")
-    work_until(queue.is_empty, library, queue)
+    work_until(queue.is_empty, library, queue, on_dead="continue")
     names = [row["name"] for row in owner.execute("SELECT name FROM effect ORDER BY xmin::text::bigint")]
     assert (names[-2:], len(names), queue.dead_bodies()) == (["a2", "a3"], 5, ["bad'"])
 
@@ -197,45 +201,39 @@ def test_a_stop_off_the_main_thread_returns_what_its_last_poll_brings(
     assert (effects(), queue.counts()) == ([], (2, 0))
 
 
-@only("psycopg_function", "django")
-def test_a_hung_sync_handler_ends_the_worker_after_the_other_messages(
+@only("psycopg_function", "psycopg2", "django", "asyncpg", "sqlalchemy_psycopg_async")
+def test_a_hung_handler_ends_the_worker_which_returns_its_other_messages(
     library: Library, new_queue: NewQueue, effects: Effects, owner: Any
 ) -> None:
     async def handler(tx: Any, message: ReceivedMessage) -> None:
         await library.write_body(tx, message)
         if message.text() == "hang":
-            release.wait(60)
+            await asyncio.sleep(600) if library.is_async else release.wait(60)
 
     queue, release = new_queue(), threading.Event()
-    queue.send("hang", "a", "b")
+    queue.send("a", "hang", "b", "c")
     with pytest.raises(NotCommitted, match="still running"):
-        library.inbox().work(queue.url, library.native(handler), concurrency=1, timeout=timedelta(seconds=2))
+        wait(library.inbox().work(queue.url, library.native(handler), concurrency=1, timeout=timedelta(seconds=2)))
     release.set()
-    assert (effects(), queue.counts()) == (["a", "b"], (0, 1))
+    assert (effects(), queue.counts()) == (["a"], (2, 1))
     assert owner.execute("SELECT error_type FROM outbox.failing").fetchall() == [{"error_type": "out_of_time"}]
 
 
-@only("psycopg2")
-def test_hung_handlers_that_hold_the_whole_pool_end_the_worker(library: Library, new_queue: NewQueue) -> None:
-    queue, release = new_queue(), threading.Event()
-    queue.send("hang", "a")
-    taken = [library.database.getconn() for _ in range(2)]
-    with pytest.raises(NotCommitted, match="still running"):
-        library.inbox().work(queue.url, lambda *_: release.wait(60), concurrency=1, timeout=timedelta(seconds=1))
+@only("psycopg_function")
+def test_a_connection_that_never_opens_is_an_outage(library: Library, new_queue: NewQueue, monkeypatch: pytest.MonkeyPatch) -> None:
+    def connect() -> Any:
+        if not opened:
+            opened.append(library.database())
+            return opened[0]
+        return release.wait(60)
+
+    monkeypatch.setattr("outbox_client._inbox.worker.supervisor._OUTAGE_GRACE_SECONDS", 2)
+    queue, opened, release = new_queue(), list[Any](), threading.Event()
+    queue.send("a")
+    with pytest.raises(OutboxError, match="unavailable for longer"):
+        Inbox(connect, "billing").work(queue.url, lambda tx, _: tx.execute(DISCONNECTS), timeout=timedelta(seconds=2))
     release.set()
-    assert (queue.counts(), len(taken)) == ((1, 1), 2)
-
-
-@only("asyncpg", "sqlalchemy_psycopg_async")
-def test_a_hung_async_handler_is_cancelled(library: Library, new_queue: NewQueue, effects: Effects) -> None:
-    async def handler(tx: Any, message: ReceivedMessage) -> None:
-        await library.write_body(tx, message)
-        await asyncio.sleep(600 if message.text() == "hang" else 0)
-
-    queue = new_queue()
-    queue.send("hang", "a")
-    work_until(lambda: effects() and queue.counts() == (0, 1), library, queue, handler, concurrency=1, timeout=timedelta(seconds=2))
-    assert effects() == ["a"]
+    assert queue.counts() == (1, 0)
 
 
 @only("psycopg", "psycopg2", "asyncpg", "sqlalchemy_psycopg", "django")
@@ -291,7 +289,9 @@ def test_an_outage_uses_up_no_delivery(
 
 
 @only(*BOTH_KINDS)
-def test_a_message_that_always_kills_its_connection_is_no_outage(library: Library, new_queue: NewQueue, effects: Effects) -> None:
+def test_a_message_that_always_kills_its_connection_is_no_outage(
+    library: Library, new_queue: NewQueue, effects: Effects, owner: Any
+) -> None:
     async def handler(tx: Any, message: ReceivedMessage) -> None:
         tries[message.text()] += 1
         if message.text() == "always" or tries[message.text()] == 1:
@@ -302,6 +302,7 @@ def test_a_message_that_always_kills_its_connection_is_no_outage(library: Librar
     queue.send("always", "once")
     work_until(lambda: tries.total() == 5 and queue.counts() == (0, 1), library, queue, handler)
     assert (effects(), tries) == (["once"], {"always": 3, "once": 2})
+    assert owner.execute("SELECT n_failures FROM outbox.inbox_failure").fetchall() == [{"n_failures": 1}]
 
 
 @only("psycopg")
@@ -330,7 +331,7 @@ def test_a_wrong_setup_raises(name: str, library: Library, new_queue: NewQueue, 
         wait(library.inbox().work(f"{queue.url}-missing", handler))
     with closing(LIBRARIES[name](empty_url, False)) as other, pytest.raises(SetupError, match="schema is missing"):
         wait(other.inbox().work(queue.url, handler))
-    wrong: list[Any] = [{"concurrency": 0}, {"timeout": 20}]
+    wrong: list[Any] = [{"concurrency": 0}, {"timeout": 20}, {"on_dead": "go on"}]
     for options in wrong:
         with pytest.raises(ValueError, match=next(iter(options))):
             wait(library.inbox().work(queue.url, handler, **options))
@@ -358,7 +359,7 @@ def test_a_fifo_queues_url_may_end_in_a_line_break(library: Library, new_queue: 
         counts.append(queue.counts())
         stop.set()
 
-    queue, counts, stop = new_queue(is_fifo=True), list[tuple[int, int]](), threading.Event()
+    queue, counts, stop = new_queue(is_fifo=True, deliveries=None), list[tuple[int, int]](), threading.Event()
     queue.send("first", "second")
     library.inbox().work(f"{queue.url}\n", handler, sqs=sqs, stop=stop)
     assert counts == [(1, 1)]

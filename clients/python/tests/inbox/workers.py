@@ -29,6 +29,9 @@ class ConsumerQueue:
                 **({"MessageGroupId": group, "MessageDeduplicationId": values["message_id"]} if self._is_fifo else {}),
             )
 
+    def set_visibility(self, seconds: int) -> None:
+        self._sqs.set_queue_attributes(QueueUrl=self.url, Attributes={"VisibilityTimeout": str(seconds)})
+
     def counts(self) -> tuple[int, int]:
         """The visible and the invisible messages."""
         attributes = self._attributes(self.url)

@@ -8,6 +8,7 @@ import { isSocketBroken, sqlState } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { inboxRow, type Statement } from "../statements.js";
+import { schedule, sleep } from "../timer.js";
 import { transact } from "../transaction/begin.js";
 import { call } from "../transaction/call.js";
 import { endHandler } from "../transaction/confirm.js";
@@ -16,16 +17,33 @@ import { isDeepMock, scopeOf, scopesOn } from "../transaction/lookup.js";
 import { inSavepoint } from "../transaction/savepoint.js";
 import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
-import { isDisconnected, OutOfTimeError, READ_ONLY, ReadOnlyError } from "./failure.js";
+import { isCollision, isConflict, isDisconnected, NoAnswerError, OutOfTimeError, READ_ONLY, ReadOnlyError } from "./failure.js";
 import { ignore } from "./handlers.js";
-import { asLimits, asTimeout, type TimeLeft, within } from "./time-limit.js";
+import { asLimits, asTimeout, countDown, type TimeLeft, within } from "./time-limit.js";
 
 /** After a failover, all connections of a pool are stale. The libraries' pools have ten by default. */
 const MOST_RECONNECTS = 10;
 /** How long to wait for the rollback after the deadline. Lambda may freeze the process once it has the response. */
 const ROLLBACK_MS = 100;
 
+/** At most, before each retry of a serialization failure or a deadlock. */
+const RETRY_PAUSES_MS = [20, 40, 80, 160];
+/** How long a worker waits for the inbox's own statements. */
+export const ANSWER_MS = 20_000;
+
 export type Result = "handled" | "duplicate";
+
+/** What a failure means for a worker. `lost` is a connection under the handler, and `silence` a transaction that never began. */
+export type Setback = "failed" | "hung" | "lost" | "outage" | "silence";
+
+/** What a worker adds to a delivery. */
+export interface Watch {
+  /** It starts again once there is a connection, so that a wait for the pool takes none of the handler's time. */
+  timeoutMs: number;
+  /** The worker tries the same delivery of SQS again. */
+  isRetry?: boolean;
+  onHandler?(): void;
+}
 
 interface Plan<Tx, Options> {
   library: Library<Tx, Options>;
@@ -36,6 +54,7 @@ interface Plan<Tx, Options> {
   timeLeft: TimeLeft;
   /** An earlier message of its batch has reached the database, so no connection is stale from waiting. */
   wasConnected: boolean;
+  watch?: Watch | undefined;
 }
 
 type Work<Tx> = (tx: Tx) => unknown;
@@ -74,9 +93,13 @@ export class Delivery<Tx, Options> {
   #scope: Scope | undefined;
   #isOutOfTime = false;
   #foundReadOnly = false;
+  #isInHandler = false;
+  #hasHung = false;
+  #cancelAlarm = () => {};
+  #onAlarm: ((error: Error) => void) | undefined;
 
   constructor(plan: Plan<Tx, Options>) {
-    this.#plan = plan;
+    this.#plan = { ...plan };
   }
 
   /** Whether the next messages would fail for the same reason. */
@@ -85,20 +108,44 @@ export class Delivery<Tx, Options> {
     return this.hasCalledHandler ? isDisconnected(error) : isStale(error);
   }
 
+  setbackOf(error: unknown): Setback {
+    if (this.#hasHung) return "hung";
+    if (this.hasCalledHandler) return this.endsBatch(error) ? "lost" : "failed";
+    if (error instanceof NoAnswerError && !this.#scope) return "silence";
+    return this.#scope && isConflict(error) ? "failed" : "outage";
+  }
+
   async run(handler: Work<Tx>): Promise<Result> {
-    const { library, timeLeft } = this.#plan;
+    const { library } = this.#plan;
     const test = testScope(library);
+    const alarm = new Promise<never>((_, reject) => (this.#onAlarm = reject));
+    this.#setAlarm();
     const running = test ? inSavepoint(library, test, (tx) => this.#handleInTest(tx, handler)) : this.#commit(handler);
     try {
-      return await within(timeLeft(), running);
+      return await Promise.race([running, alarm]);
     } catch (error) {
-      if (error instanceof OutOfTimeError) {
+      if (error instanceof OutOfTimeError || error instanceof NoAnswerError) {
         this.#isOutOfTime = true;
         if (this.#scope?.state === "open") this.#scope.abort(error);
         await within(ROLLBACK_MS, running).catch(() => {});
       }
       throw error;
+    } finally {
+      this.#onAlarm = undefined;
+      this.#cancelAlarm();
     }
+  }
+
+  /** It rings at the deadline. In a worker it also rings if one of the inbox's own statements gets no answer. */
+  #setAlarm(): void {
+    this.#cancelAlarm();
+    if (!this.#onAlarm) return;
+    const left = this.#plan.timeLeft();
+    const awaitsAnswer = this.#plan.watch && !this.#isInHandler && ANSWER_MS < left;
+    this.#cancelAlarm = schedule(awaitsAnswer ? ANSWER_MS : left, () => {
+      this.#hasHung = this.#isInHandler;
+      this.#onAlarm?.(awaitsAnswer ? new NoAnswerError() : new OutOfTimeError());
+    });
   }
 
   async #commit(handler: Work<Tx>): Promise<Result> {
@@ -106,13 +153,20 @@ export class Delivery<Tx, Options> {
     if (!isDeepMock(library.db)) refuseOuterTransaction(library); // A mock gets its own error below.
     this.isConnecting = !this.#plan.wasConnected;
 
-    for (let reconnects = 0; ; reconnects++) {
+    const pauses = [...RETRY_PAUSES_MS];
+    for (let reconnects = 0; ; ) {
       try {
         return await this.#transact(handler);
       } catch (error) {
         if (this.#isOutOfTime) throw error;
+        // Back in the queue, messages that have collided would come again together, and collide again.
+        const mostPause = isCollision(error) ? pauses.shift() : undefined;
+        if (mostPause && mostPause < this.#plan.timeLeft()) {
+          await sleep(Math.random() * mostPause);
+          continue;
+        }
         if (this.#scope && !isStale(error)) this.isConnecting = false; // Postgres has refused this message's row.
-        if (!this.isConnecting || !isStale(error) || library.traits?.onlyConnection || reconnects === MOST_RECONNECTS) throw error;
+        if (!this.isConnecting || !isStale(error) || library.traits?.onlyConnection || reconnects++ === MOST_RECONNECTS) throw error;
       }
     }
   }
@@ -138,6 +192,10 @@ export class Delivery<Tx, Options> {
 
   /** The server gets the deadline too. Otherwise an abandoned statement would keep the inbox row locked for every further delivery. */
   async #receive(tx: Tx): Promise<boolean> {
+    if (this.#plan.watch) {
+      this.#plan.timeLeft = countDown(this.#plan.watch.timeoutMs);
+      this.#setAlarm();
+    }
     const left = this.#plan.timeLeft();
     // A duplicate that waits for a lock must leave time for the other messages.
     const limits = left === Infinity ? undefined : asLimits({ statement: left + ROLLBACK_MS / 2, lock: left / 2, pause: left + ROLLBACK_MS });
@@ -178,6 +236,18 @@ export class Delivery<Tx, Options> {
     if (!scope.live) throw new OutOfTimeError();
 
     this.hasCalledHandler = true;
+    this.#plan.watch?.onHandler?.();
+    this.#isInHandler = true;
+    this.#setAlarm();
+    try {
+      return await this.#callHandler(tx, handler);
+    } finally {
+      this.#isInHandler = false;
+      this.#setAlarm();
+    }
+  }
+
+  async #callHandler(tx: Tx, handler: Work<Tx>): Promise<Result> {
     const returned = await handler(tx);
     if (types.isGeneratorObject(returned)) throw new OutboxError("the handler is a generator, so it never ran: pass an async function");
     if (returned === ignore) throw new OutboxError('the handler returned ignore: map the type to it, as in { "cart.viewed": ignore }');

@@ -12,6 +12,14 @@ export class OutOfTimeError extends OutboxError {
   }
 }
 
+export class NoAnswerError extends OutboxError {
+  readonly code = "no_answer";
+
+  constructor() {
+    super("the database has not answered in time, or the pool had no free connection");
+  }
+}
+
 export const READ_ONLY = "25006";
 
 export class ReadOnlyError extends OutboxError {
@@ -50,6 +58,16 @@ const CAUSES = [
 /** A broken socket doesn't count, because it may be that of another service which the handler called. */
 export function isDisconnected(error: unknown): boolean {
   return DISCONNECTED_CODE.test(codeOf(error) ?? "") || DISCONNECTED_TEXT.test(postgresError(error).message ?? "");
+}
+
+/** A serialization failure or a deadlock. Prisma's models report both as P2034. */
+export function isCollision(error: unknown): boolean {
+  return ["40001", "40P01", "P2034"].includes(codeOf(error) ?? "");
+}
+
+/** Another transaction holds the row, or has just committed it. */
+export function isConflict(error: unknown): boolean {
+  return isCollision(error) || ["55P03", "57014"].includes(codeOf(error) ?? "");
 }
 
 /** The fields have the same names as in the Rust consumer. */

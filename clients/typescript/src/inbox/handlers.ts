@@ -4,15 +4,34 @@ import type { ReceivedMessage } from "../consumer/read.js";
 import { NoHandlerError } from "../errors.js";
 
 /** Writes a message's effect through `tx`. It returns to commit, and throws to roll back. */
-export type Handler<Tx> = (tx: Tx, message: ReceivedMessage) => PromiseLike<unknown>;
+export type Handler<Tx, Payload = unknown> = (
+  tx: Tx,
+  message: unknown extends Payload ? ReceivedMessage : { json(): AsJson<Payload> } & ReceivedMessage,
+) => PromiseLike<unknown>;
+
+/** What `json()` returns for a payload of this type. A Date, for example, arrives as a string. */
+type AsJson<T> = T extends { toJSON(): infer Json }
+  ? Json
+  : T extends bigint
+    ? number | string
+    : T extends string | number | boolean
+      ? T
+      : T extends object
+        ? { [Key in keyof T]: AsJson<T[Key]> }
+        : T;
 
 /** In place of a handler: acknowledges the message without an inbox row, so that a later release can handle its replay. */
 export const ignore = Object.freeze({ ignoresMessages: true } as const);
 
-type Entry<Tx> = Handler<Tx> | typeof ignore;
+type Entry<Tx, Payload = unknown> = Handler<Tx, Payload> | typeof ignore;
 
-/** One handler for every message type, or one for each. The key `"*"` stands for all other types. */
-export type Handlers<Tx> = Handler<Tx> | Readonly<Record<string, Entry<Tx>>> | ReadonlyMap<string, Entry<Tx>>;
+/**
+ * One handler for every message type, or one for each. The key `"*"` stands for all other types.
+ * With `Received`, a map from message type to payload type, no other key compiles.
+ */
+export type Handlers<Tx, Received = unknown, Type extends PropertyKey = keyof Received | "*"> = unknown extends Received
+  ? Handler<Tx> | Readonly<Record<string, Entry<Tx>>> | ReadonlyMap<string, Entry<Tx>>
+  : Handler<Tx> | { readonly [Key in Type]?: Key extends keyof Received ? Entry<Tx, Received[Key]> : Key extends "*" ? Entry<Tx> : never };
 
 /** Returns undefined if the type is ignored. Without a handler it returns one that fails, so that a duplicate still passes. */
 export type Choose<Tx> = (messageType: string | undefined) => Handler<Tx> | undefined;

@@ -1,6 +1,8 @@
+import { randomUUID } from "node:crypto";
 import { asObject } from "../consumer/json.js";
 import { type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
 import { unwrapRecord } from "../consumer/transport.js";
+import { SetupError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { refuseUnknownOptions } from "../options.js";
 import type { Outbox } from "../outbox.js";
@@ -10,11 +12,12 @@ import type { Library } from "../transaction/traits.js";
 import { runAlone } from "./alone.js";
 import { type Batch, BatchFailedError, type BatchResponse, batchOfQueue, batchOfQueueOrBus, type Counts, type Outcome, runBatch } from "./batch.js";
 import { Cleaner } from "./cleaner.js";
-import { Delivery, type Result, testScope } from "./delivery.js";
+import { ANSWER_MS, Delivery, type Result, type Setback, testScope, type Watch } from "./delivery.js";
 import { type Cause, describe, describeWithText, isFromAws } from "./failure.js";
 import { type Choose, chooser, type Handlers } from "./handlers.js";
-import { deliveriesOf, isRead, Subject } from "./subject.js";
+import { deliveriesOf, isRead, SUSPECT_DELIVERY, Subject } from "./subject.js";
 import { countDown, type TimeLeft, within } from "./time-limit.js";
+import { type Steps, type WorkOptions, work } from "./worker/worker.js";
 
 /** Lambda's context. Without one, there is no deadline. */
 type Context = { getRemainingTimeInMillis(): number } | undefined;
@@ -33,12 +36,11 @@ export interface InboxOptions<Options = never> extends ReadOptions {
 const OPTIONS: string[] = ["keepDays", "marginMs", "transaction", "onError", "bucket", "s3"] satisfies (keyof InboxOptions)[];
 const FLUSH_MS = 2000;
 const NOTING_MS = 1000;
-/** A crash records nothing. So from this delivery on, a message is recorded before it is tried. */
-const SUSPECT_DELIVERY = 3;
+const TIMEOUT_MS = 300_000;
 /** A larger number is probably in seconds or milliseconds, and may overflow a timestamp. */
 const MOST_DAYS = 36_500;
 
-type Attempt = Outcome & ({ result: Result | "ignored" } | { error: unknown });
+type Attempt = Outcome & ({ result: Result | "ignored" } | { error: unknown; setback: Setback });
 
 const IGNORED: Attempt = { result: "ignored", count: "ignored" };
 const DUPLICATE: Attempt = { result: "duplicate", count: "copies" };
@@ -46,10 +48,11 @@ const DUPLICATE: Attempt = { result: "duplicate", count: "copies" };
 /** What the attempts of one call share. */
 interface Session {
   wasConnected: boolean;
+  watch?: Watch;
 }
 
 /** Makes each message take effect once. Create one for each consumer, at startup. Its login needs `outbox_consumer` and `USAGE`. */
-export class Inbox<Tx, Options = never> {
+export class Inbox<Tx, Options = never, Received = unknown> {
   readonly #outbox: Pick<Outbox<Tx, Options>, "adapter" | "schema" | "logger" | "flush">;
   readonly #consumer: string;
   readonly #options: InboxOptions<Options> & { keepDays: number | null; marginMs: number };
@@ -75,19 +78,25 @@ export class Inbox<Tx, Options = never> {
     (outbox.adapter as Library<Tx>).traits?.surviveDisconnects?.();
   }
 
+  /** The same inbox, with a map from message type to payload type. The compiler then checks the handlers. Nothing checks a payload. */
+  typed<Payloads extends object>(): Inbox<Tx, Options, Payloads> {
+    return this as unknown as Inbox<Tx, Options, Payloads>;
+  }
+
   /**
    * Handles one record, or a result of `readMessage`. It resolves only if the handler's work is committed, now or earlier, or if the
    * type is ignored. So acknowledge the message then. Otherwise it logs the failure and rejects.
    *
-   * After `timeoutMs`, it rolls the handler back and rejects. Without that option, there is no limit.
+   * After `timeoutMs`, it rolls the handler back and rejects. The default is five minutes, and `Infinity` is no limit.
    */
-  async handle(record: object, handlers: Handlers<Tx>, options: { timeoutMs?: number | undefined } = {}): Promise<Result | "ignored"> {
-    const choose = chooser(handlers);
+  async handle<Type extends PropertyKey>(
+    record: object,
+    handlers: Handlers<Tx, Received, Type>,
+    options: { timeoutMs?: number | undefined } = {},
+  ): Promise<Result | "ignored"> {
+    const choose = chooser(handlers as Handlers<Tx>);
     refuseUnknownOptions(options, ["timeoutMs"]);
-    const { timeoutMs = Infinity } = options;
-    if (!(typeof timeoutMs === "number" && timeoutMs > 0)) throw new RangeError("timeoutMs must be a number above 0");
-
-    const timeLeft = countDown(timeoutMs);
+    const timeLeft = countDown(timeoutIn(options));
     const attempt = await this.#attempt(record, choose, timeLeft);
     if ("error" in attempt) throw attempt.error;
 
@@ -102,10 +111,10 @@ export class Inbox<Tx, Options = never> {
    * Set `reportBatchItemFailures` only if the trigger has `ReportBatchItemFailures`. The result then lists those records instead, and
    * you must return it to Lambda.
    */
-  async consume(
+  async consume<Type extends PropertyKey>(
     event: { Records: object[] },
     context: Context,
-    handlers: Handlers<Tx>,
+    handlers: Handlers<Tx, Received, Type>,
     options: { reportBatchItemFailures?: boolean | undefined } = {},
   ): Promise<BatchResponse> {
     refuseUnknownOptions(options, ["reportBatchItemFailures"]);
@@ -113,7 +122,7 @@ export class Inbox<Tx, Options = never> {
     // The text "false" of an environment variable would count as true.
     if (typeof reportBatchItemFailures !== "boolean") throw new TypeError("reportBatchItemFailures must be true or false");
 
-    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueue(event), context, handlers);
+    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueue(event), context, handlers as Handlers<Tx>);
     if (unfinished.length > 0 && !reportBatchItemFailures) throw new BatchFailedError(counts, firstFailure);
     return { batchItemFailures: unfinished.map(({ messageId }) => ({ itemIdentifier: messageId })) };
   }
@@ -123,10 +132,51 @@ export class Inbox<Tx, Options = never> {
    * then comes again, and the inbox skips the finished messages. A queue's batch follows the rules of `consume`. A bus's events, one or
    * an array, stop at the first failure.
    */
-  async consumeEvents(event: object, context: Context, handlers: Handlers<Tx>): Promise<Counts> {
-    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueueOrBus(event), context, handlers);
+  async consumeEvents<Type extends PropertyKey>(event: object, context: Context, handlers: Handlers<Tx, Received, Type>): Promise<Counts> {
+    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueueOrBus(event), context, handlers as Handlers<Tx>);
     if (unfinished.length > 0) throw new BatchFailedError(counts, firstFailure);
     return counts;
+  }
+
+  /**
+   * Polls an SQS queue and handles its messages, until SIGTERM arrives or the signal aborts. It needs `@aws-sdk/client-sqs`.
+   * If a handler or an outage outlasts `timeoutMs`, it rejects, which must end the process.
+   */
+  async work<Type extends PropertyKey>(queueUrl: string, handlers: Handlers<Tx, Received, Type>, options: WorkOptions = {}): Promise<void> {
+    const choose = chooser(handlers as Handlers<Tx>);
+    refuseUnknownOptions(options, ["concurrency", "timeoutMs", "onDead", "signal", "sqs"] satisfies (keyof WorkOptions)[]);
+    const { concurrency = 4 } = options;
+    if (!(Number.isInteger(concurrency) && concurrency >= 1)) throw new RangeError("concurrency must be 1 or more");
+    const hasOneConnection = (this.#outbox.adapter as Library<Tx>).traits?.onlyConnection;
+    const settings = { ...options, timeoutMs: timeoutIn(options), concurrency: hasOneConnection ? 1 : concurrency };
+
+    const steps: Steps = {
+      probe: () => this.#probe(),
+      log: (level, message, fields) => this.#log(level, message, fields),
+      handle: async (record, watch) => {
+        const attempt = await this.#attempt(record, choose, countDown(watch.timeoutMs), { wasConnected: false, watch });
+        if ("error" in attempt && attempt.setback === "outage" && isMistake(attempt.error)) throw attempt.error;
+        if (attempt.count === "handled") await this.#clean(1, countDown(ANSWER_MS));
+        return "error" in attempt ? attempt.setback : "done";
+      },
+    };
+    await work(queueUrl, steps, settings).finally(() => this.#outbox.flush(FLUSH_MS));
+  }
+
+  /** Records a message that doesn't exist, and rolls that back. An empty transaction would pass on a read-only database. */
+  async #probe(): Promise<boolean> {
+    const delivery = this.#deliveryOf(randomUUID(), countDown(ANSWER_MS), { wasConnected: false });
+    const error = await delivery.run(() => Promise.reject(new Error("undo"))).catch((error) => error);
+    if (delivery.hasCalledHandler) return true;
+    if (isMistake(error)) throw error;
+    this.#log("error", "no connection to the database", describeWithText(error, "connection"));
+    return false;
+  }
+
+  #deliveryOf(inboxId: string, timeLeft: TimeLeft, session: Session): Delivery<Tx, Options> {
+    const { adapter: library, schema } = this.#outbox;
+    const receive = (limits?: string[]) => receiveFor(this.#consumer, inboxId, this.#options.keepDays, limits);
+    return new Delivery({ library, schema, options: this.#options.transaction, receive, timeLeft, ...session });
   }
 
   async #consume<Item extends object>(batch: Batch<Item>, context: Context, handlers: Handlers<Tx>) {
@@ -159,21 +209,15 @@ export class Inbox<Tx, Options = never> {
     try {
       // The body of an ignored message may be in a bucket that this consumer can't read.
       if (!isRead(record) && !choose(unwrapRecord(asObject(record) ?? {}).attributes.message_type)) return await ignore();
-      if ((deliveriesOf(record) ?? 1) >= SUSPECT_DELIVERY && new Subject(record).messageId && (await note())) return DUPLICATE;
+      const isSuspect = (deliveriesOf(record) ?? 1) >= SUSPECT_DELIVERY && !session.watch?.isRetry;
+      if (isSuspect && new Subject(record).messageId && (await note())) return DUPLICATE;
       // A fetch from S3 that hangs gets half of the time, so that its neighbours don't follow it to the dead-letter queue.
       const message = isRead(record) ? record : await within(timeLeft() / 2, readMessage(record, this.#options));
       read = message;
       const handler = choose(message.messageType);
       if (!handler) return await ignore();
 
-      const started = new Delivery({
-        library: this.#outbox.adapter,
-        schema: this.#outbox.schema,
-        options: this.#options.transaction,
-        receive: (limits) => receiveFor(this.#consumer, message.inboxId, this.#options.keepDays, limits),
-        timeLeft,
-        wasConnected: session.wasConnected,
-      });
+      const started = this.#deliveryOf(message.inboxId, timeLeft, session);
       delivery = started;
       session.wasConnected = true; // Otherwise the batch ends here.
       const subject = { message, record, consumer: this.#consumer, typeOf: (error: unknown) => causeOf(error, started)["error.type"] };
@@ -191,7 +235,8 @@ export class Inbox<Tx, Options = never> {
 
       const id = fields["messaging.message.id"] ?? fields["outbox.message.id"];
       const failure = id === undefined ? cause["error.type"] : `${cause["error.type"]} in message ${id}`;
-      return { error, failure, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
+      const setback = delivery?.setbackOf(error) ?? "failed";
+      return { error, failure, setback, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
     }
   }
 
@@ -232,6 +277,16 @@ export class Inbox<Tx, Options = never> {
       // A broken logger must not change a message's outcome.
     }
   }
+}
+
+function timeoutIn({ timeoutMs = TIMEOUT_MS }: { timeoutMs?: number | undefined }): number {
+  if (!(typeof timeoutMs === "number" && timeoutMs > 0)) throw new RangeError("timeoutMs must be a number above 0");
+  return timeoutMs;
+}
+
+/** Before a handler has run, no wait mends these. */
+function isMistake(error: unknown): boolean {
+  return error instanceof SetupError || error instanceof TypeError;
 }
 
 /** Without a delivery, the record could not be read. */

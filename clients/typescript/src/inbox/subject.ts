@@ -7,6 +7,9 @@ import { isBusEvent, unwrapRecord } from "../consumer/transport.js";
 import { UUID } from "../message-id.js";
 import { inboxId } from "../source.js";
 
+/** A crash records nothing. So from this delivery on, a message is recorded before it is tried. */
+export const SUSPECT_DELIVERY = 3;
+
 export function isRead(record: object): record is ReceivedMessage {
   return typeof asObject(record)?.json === "function" && "inboxId" in record;
 }

@@ -9,14 +9,15 @@ from .._coroutines import run_now
 from .._outbox import AsyncOutbox, Outbox
 from .._schema import schema_name
 from .batch import BatchResponse, Counts, LambdaContext
-from .consumer import KEEP, MARGIN, Consumer, OnError
+from .consumer import KEEP, MARGIN, TIMEOUT, Consumer, OnError
 from .database import Database, is_from
 from .delivery import HandleOutcome
 from .handler import Handler
 from .pools import driver_database
 from .router import Handlers, Router
 from .worker import work, work_async
-from .worker.supervisor import TIMEOUT, Stop, Worker
+from .worker.queue import OnDead
+from .worker.supervisor import Stop, Worker
 
 type _AsyncHandler[Tx] = Callable[[Tx, ReceivedMessage], Awaitable[object]]
 
@@ -51,10 +52,10 @@ class SyncCalls[H: Handler]:
 
     _consumer: Consumer
 
-    def handle(self, record: object, handler: Handlers[H], *, timeout: timedelta | None = None) -> HandleOutcome:
+    def handle(self, record: object, handler: Handlers[H], *, timeout: timedelta | None = TIMEOUT) -> HandleOutcome:
         """Returns only if the handler's work is committed, now or earlier, or the type is ignored. Otherwise it logs the cause and raises.
 
-        `record` is what `read_message` takes or returns. After `timeout`, the work is rolled back.
+        `record` is what `read_message` takes or returns. After `timeout`, the work is rolled back. None is no limit.
         """
         return run_now(self._consumer.handle(record, Router(handler), timeout))
 
@@ -80,12 +81,13 @@ class SyncCalls[H: Handler]:
         timeout: timedelta = TIMEOUT,
         sqs: Any = None,
         stop: Stop | None = None,
+        on_dead: OnDead = "hold",
     ) -> None:
         """Polls an SQS queue and handles its messages, until SIGTERM arrives or the event `stop` is set. `sqs` is a boto3 client.
 
-        Each handler runs in a thread. If one outlives `timeout`, this finishes the others and raises, which must end the process.
+        Each handler runs in a thread. If a handler or an outage outlasts `timeout`, this raises, which must end the process.
         """
-        work(Worker(self._consumer, queue_url, Router(handler), concurrency, timeout, sqs, stop))
+        work(Worker(self._consumer, queue_url, Router(handler), concurrency, timeout, sqs, stop, on_dead))
 
 
 # With the default, `inbox = Inbox(...)` needs no annotation.
@@ -108,10 +110,10 @@ class AsyncInbox[Tx = Any](_Base):
 
     _is_async = True
 
-    async def handle(self, record: object, handler: Handlers[_AsyncHandler[Tx]], *, timeout: timedelta | None = None) -> HandleOutcome:
+    async def handle(self, record: object, handler: Handlers[_AsyncHandler[Tx]], *, timeout: timedelta | None = TIMEOUT) -> HandleOutcome:
         """Returns only if the handler's work is committed, now or earlier, or the type is ignored. Otherwise it logs the cause and raises.
 
-        `record` is what `read_message` takes or returns. After `timeout`, the work is rolled back.
+        `record` is what `read_message` takes or returns. After `timeout`, the work is rolled back. None is no limit.
         """
         return await self._consumer.handle(record, Router(handler), timeout)
 
@@ -142,12 +144,13 @@ class AsyncInbox[Tx = Any](_Base):
         timeout: timedelta = TIMEOUT,
         sqs: Any = None,
         stop: Stop | None = None,
+        on_dead: OnDead = "hold",
     ) -> None:
         """Polls an SQS queue and handles its messages, until SIGTERM arrives or the event `stop` is set. `sqs` is a boto3 client.
 
-        A handler is cancelled after `timeout`. Cancelling this call stops it as SIGTERM does.
+        If a handler or an outage outlasts `timeout`, this raises, which must end the process. Cancelling it stops it as SIGTERM does.
         """
-        await work_async(Worker(self._consumer, queue_url, Router(handler), concurrency, timeout, sqs, stop))
+        await work_async(Worker(self._consumer, queue_url, Router(handler), concurrency, timeout, sqs, stop, on_dead))
 
     async def close(self) -> None:
         """Closes the idle connections that your function has opened. A pool or an engine stays open."""

@@ -27,6 +27,7 @@ from .trace import in_trace_of
 
 KEEP = timedelta(days=70)
 MARGIN = timedelta(seconds=2)
+TIMEOUT = timedelta(minutes=5)
 
 OnError = Callable[[Exception, Any], object]
 
@@ -35,7 +36,7 @@ _CLEANING_SECONDS = 1
 _NOTING_SECONDS = 1
 _FLUSH_SECONDS = 2
 _PURGE = _calls.Call("purge_inbox", {}, int, r"\d+", role="outbox_consumer")
-_SUSPECT_DELIVERY = 3  # A crash records nothing. So from this delivery on, a message is recorded before it is tried.
+SUSPECT_DELIVERY = 3  # A crash records nothing. So from this delivery on, a message is recorded before it is tried.
 _random = SystemRandom()  # Forked workers would all get the same counter or seed.
 
 
@@ -130,7 +131,7 @@ class Consumer:
         try:
             if not isinstance(record, ReceivedMessage) and router.ignores_unread(record):
                 return await self._ignore(delivery, record)
-            is_suspect = (n_deliveries(record) or 1) >= _SUSPECT_DELIVERY and not delivery.is_retry
+            is_suspect = (n_deliveries(record) or 1) >= SUSPECT_DELIVERY and not delivery.is_retry
             if is_suspect and Subject.of(record).message_id and await self.note(delivery, record):
                 return "duplicate"
             message = delivery.message = await self._read(record, delivery.deadline)
@@ -144,7 +145,8 @@ class Consumer:
             if delivery.stage == "reading" and await self.note(delivery, record, error):
                 return "duplicate"
             self.log_failure(delivery, record, error)
-            if delivery.stage == "handling":  # Before that, the database is away, or another delivery has the message.
+            # Before the handler, the database is away, or another delivery has the message.
+            if delivery.stage == "handling" and not delivery.will_be_retried():
                 await self.note(delivery, record, error)
             await self._call_on_error(error, record)
             raise

@@ -22,6 +22,7 @@ class Checkout:
 
     schema: str
     connection: Any  # As its library's hooks name it
+    driver_connection: Any  # Of psycopg or asyncpg
     is_in_test = False  # A test's transaction is open, so the inbox's is a savepoint.
 
     def transaction(self) -> AbstractAsyncContextManager[None]:

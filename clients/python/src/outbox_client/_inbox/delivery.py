@@ -5,10 +5,13 @@ BEGIN -> receive_for -> first time: handler -> allow_commit -> COMMIT
          any failure:               ROLLBACK
 """
 
+import asyncio
 import math
+import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
+from random import SystemRandom
 from typing import Literal
 
 from .._adapters import watch_other_connections
@@ -21,13 +24,16 @@ from .._statements import plain_sql
 from .database import ENDED, Checkout, Database
 from .deadline import Deadline
 from .handler import Handler, call_handler
+from .keepalive import notice_silence
 
 HandleOutcome = Literal["handled", "duplicate", "ignored"]
 
 # The server has become a replica, has ended the session, or is shutting down.
 _STATES_OF_LOST_CONNECTION = ("25006", "25P03", "25P04", "57P", "08")
+_STATES_TO_RETRY = ("40001", "40P01")  # A serialization failure and a deadlock
 # Another delivery of the same message holds its row, or has just committed it.
-_STATES_OF_CONFLICT = ("55P03", "57014", "40001", "40P01")
+_STATES_OF_CONFLICT = ("55P03", "57014", *_STATES_TO_RETRY)
+_RETRY_PAUSES = (0.02, 0.04, 0.08, 0.16)  # At most, in seconds
 _MOST_MILLISECONDS = 2**31 - 1
 
 
@@ -46,6 +52,7 @@ class Delivery:
         self.has_lost_connection = False
         self.is_in_test = False
         self.is_retry = False  # A worker tries the same delivery of SQS again.
+        self.is_retried_if_lost = False
         self._database = database
         self._may_reconnect = may_reconnect
         self._starts_when_connected = starts_when_connected
@@ -54,8 +61,22 @@ class Delivery:
         """Whether any other message would have failed too."""
         return self.stage == "connecting" or (self.stage == "recording" and sqlstate_of(error) not in _STATES_OF_CONFLICT)
 
+    def will_be_retried(self) -> bool:
+        """A restart looks the same as a message that kills its connection each time. So a worker tries a few times."""
+        return self.is_retried_if_lost and self.has_lost_connection and not self.deadline.has_passed()
+
     async def handle(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
-        return await self._reconnecting(lambda: self._attempt(receive, message, handler))
+        """Retries in place. Back in the queue, messages that have collided would come again together, and collide again."""
+        pauses = iter(_RETRY_PAUSES)
+        while True:
+            try:
+                return await self._reconnecting(lambda: self._attempt(receive, message, handler))
+            except Exception as error:
+                most = next(pauses, None)
+                if most is None or sqlstate_of(error) not in _STATES_TO_RETRY or self.is_in_test or self.deadline.is_overdue(-most):
+                    raise
+            pause = SystemRandom().uniform(0, most)
+            await asyncio.sleep(pause) if self._database.is_async else time.sleep(pause)
 
     async def probe(self, receive: Call[str]) -> None:
         """Raises unless a message could be recorded now."""
@@ -124,6 +145,7 @@ class Delivery:
     async def _connection(self) -> AsyncGenerator[tuple[Checkout, Handling]]:
         self.stage, self.has_lost_connection = "connecting", False
         checkout = await self._database.check_out(self.deadline.seconds_left())
+        notice_silence(checkout.driver_connection)
         if self._starts_when_connected:
             self.deadline.restart()
         self.stage, handling = "recording", Handling(checkout.connection)

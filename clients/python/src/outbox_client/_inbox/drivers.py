@@ -17,7 +17,7 @@ class DriverCheckout(Checkout):
     def __init__(self, driver: Driver, schema: str, put_back: Callable[[Any], object]) -> None:
         self.schema = schema
         self._driver = driver
-        self.connection = driver.connection
+        self.connection = self.driver_connection = driver.connection
         self._put_back = put_back
         self._restore = AsyncExitStack()  # Undoes `_configure`.
         self._prefix = ""  # SQL to send with the first statement

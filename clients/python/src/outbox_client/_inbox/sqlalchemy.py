@@ -67,6 +67,7 @@ class _SessionCheckout(Checkout):
 
     async def connect(self) -> None:
         self.connection = await self._call(self._bind.connect) if isinstance(self._bind, Engine) else self._bind
+        self.driver_connection = await self._call(lambda: self.connection.connection.driver_connection)
 
     @asynccontextmanager
     async def transaction(self) -> AsyncGenerator[None]:
@@ -143,7 +144,7 @@ class _SessionCheckout(Checkout):
             if level := top_of(self.connection):
                 level.check_complete()
                 level.root().check_complete()
-            driver = self.connection.connection.driver_connection
+            driver = self.driver_connection
             prepares_all = getattr(driver, "prepare_threshold", None) == 0  # Two statements can't be prepared.
             self.connection.exec_driver_sql(plain_sql("allow_commit") if self.is_in_test or prepares_all else allow_commit(driver))
 

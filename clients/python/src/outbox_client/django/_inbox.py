@@ -78,7 +78,7 @@ class _DjangoCheckout(Checkout):
         self.schema = schema(connection.alias)
         self.is_in_test = bool(connection.atomic_blocks) and is_from_test(connection.atomic_blocks[-1])
         self.connection = connection
-        self._driver_connection = connection.connection  # Django may replace it after a failure.
+        self.driver_connection = connection.connection  # Django may replace it after a failure.
 
     @asynccontextmanager
     async def transaction(self) -> AsyncGenerator[None]:
@@ -121,12 +121,12 @@ class _DjangoCheckout(Checkout):
             await self.execute(plain_sql("allow_commit"))
 
     def is_lost(self) -> bool:
-        return bool(getattr(self._driver_connection, "closed", False))
+        return bool(getattr(self.driver_connection, "closed", False))
 
     async def release(self, *, discard: bool) -> None:
-        if discard and not self.connection.in_atomic_block and self.connection.connection is self._driver_connection:
+        if discard and not self.connection.in_atomic_block and self.connection.connection is self.driver_connection:
             with suppress(Exception):
-                self._driver_connection.close()  # Otherwise Django's pool would keep it.
+                self.driver_connection.close()  # Otherwise Django's pool would keep it.
             self.connection.close()
 
 

@@ -5,10 +5,12 @@ import signal
 import threading
 from collections.abc import Callable, Generator
 from concurrent import futures
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from types import FrameType
 
 from ..._coroutines import in_thread, resolved, run_now
+from ..deadline import OutOfTime
+from .exit import end_process_if_stuck
 from .supervisor import TICK_SECONDS, Worker
 
 
@@ -25,7 +27,10 @@ async def work_async(worker: Worker) -> None:
 
 async def _wait(worker: Worker, end: futures.Future[None], pause: Callable[[], object]) -> None:
     """It wakes up often, because Python handles a signal only when the main thread runs."""
-    with _on_sigterm(worker.stop):
+    has_raised = threading.Event()
+    end.add_done_callback(lambda _: isinstance(end.exception(), OutOfTime) and in_thread(end_process_if_stuck, has_raised))
+    with _on_sigterm(worker.stop), ExitStack() as afterwards:
+        afterwards.callback(has_raised.set)
         try:
             while not end.done():
                 await resolved(pause())

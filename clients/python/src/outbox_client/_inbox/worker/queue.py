@@ -7,35 +7,49 @@ from ..._errors import SetupError
 from ..._wake_queue import region_of
 
 Action = Literal["extend", "delete", "release"]
+OnDead = Literal["hold", "continue"]
 
 MOST_ENTRIES = 10  # The limit of SQS
 _WAIT_SECONDS = 5  # A stop waits for the poll, because an abandoned one could still take messages. Docker waits 10 seconds.
 _LEAST_VISIBILITY = 2  # An extension needs some time.
 _PASSING = ("Throttl", "Limit", "Timeout", "RequestExpired", "Receipt", "NotInflight")  # In the codes of client errors that pass
+_REORDERS = (
+    "this FIFO queue has a dead-letter queue, so a group's later messages would overtake one that keeps failing. "
+    "First raise the queue's retention to 14 days and add the alarms for a held group, and then remove its redrive policy. "
+    'If a group may go on without its failed message, pass on_dead="continue"'
+)
 
 
 class Queue:
     visibility: int  # In seconds
+    has_dead_letter_queue: bool
 
-    def __init__(self, url: str, sqs: Any, concurrency: int) -> None:
-        self._url = url
+    def __init__(self, url: str, sqs: Any, concurrency: int, on_dead: OnDead) -> None:
+        if on_dead not in ("hold", "continue"):
+            raise ValueError('on_dead must be "hold" or "continue"')
+        self._url, self._must_hold_groups = url, ".fifo" in url and on_dead == "hold"
         self._sqs = sqs or _new_client(url, concurrency)
-        # SQS counts a delivery for each message of a batch. So a bad one would take the rest of its group to the dead-letter queue.
+        # With one message from each poll, SQS itself keeps a group in order.
         self.batch_size = 1 if ".fifo" in url else MOST_ENTRIES
 
-    def read_visibility(self) -> None:
-        attributes = self._sqs.get_queue_attributes(QueueUrl=self._url, AttributeNames=["VisibilityTimeout"])["Attributes"]
+    def read_settings(self) -> None:
+        attributes = self._sqs.get_queue_attributes(QueueUrl=self._url, AttributeNames=["All"])["Attributes"]
         self.visibility = max(int(attributes["VisibilityTimeout"]), _LEAST_VISIBILITY)
+        self.has_dead_letter_queue = bool(attributes.get("RedrivePolicy"))
+        if self._must_hold_groups and self.has_dead_letter_queue:
+            raise SetupError(_REORDERS)
 
-    def receive(self) -> list[dict[str, Any]]:
-        options = {"MaxNumberOfMessages": self.batch_size, "WaitTimeSeconds": _WAIT_SECONDS, "VisibilityTimeout": self.visibility}
+    def receive(self, most: int) -> list[dict[str, Any]]:
+        options = {"MaxNumberOfMessages": most, "WaitTimeSeconds": _WAIT_SECONDS, "VisibilityTimeout": self.visibility}
         reply = self._sqs.receive_message(QueueUrl=self._url, MessageAttributeNames=["All"], AttributeNames=["All"], **options)
         return list(reply.get("Messages", []))
 
-    def apply(self, action: Action, records: Sequence[dict[str, Any]]) -> dict[int, str]:
-        """Returns the error code of each record that failed, by its position."""
-        seconds = {} if action == "delete" else {"VisibilityTimeout": self.visibility if action == "extend" else 0}
-        entries = [{"Id": str(index), "ReceiptHandle": record["ReceiptHandle"], **seconds} for index, record in enumerate(records)]
+    def apply(self, action: Action, messages: Sequence[tuple[dict[str, Any], int]]) -> dict[int, str]:
+        """Takes records with their new visibility. Returns the error code of each that failed, by its position."""
+        entries = [
+            {"Id": str(index), "ReceiptHandle": record["ReceiptHandle"]} | ({} if action == "delete" else {"VisibilityTimeout": seconds})
+            for index, (record, seconds) in enumerate(messages)
+        ]
         call = self._sqs.delete_message_batch if action == "delete" else self._sqs.change_message_visibility_batch
         return {int(it["Id"]): it["Code"] for it in call(QueueUrl=self._url, Entries=entries).get("Failed", [])}
 

@@ -2,6 +2,7 @@
 
 One thread, the *supervisor*, owns all state and never blocks. Each request to SQS has a thread, and each *slot* has one that handles
 a message at a time. They report by putting a function into `_reports`, which the supervisor runs.
+docs/reference/inbox.md has the rules, and contributing/packages.md their reasons.
 """
 
 import logging
@@ -15,27 +16,31 @@ from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
 from queue import Empty, SimpleQueue
+from random import SystemRandom
 from threading import Event
 from typing import Any, Protocol
 
 from ..._coroutines import in_thread
-from ..._errors import SetupError
+from ..._errors import OutboxError, SetupError
 from .. import logs
-from ..consumer import Consumer
+from ..consumer import SUSPECT_DELIVERY, Consumer
 from ..deadline import Deadline, OutOfTime, seconds_of
 from ..delivery import Delivery
+from ..failures import n_deliveries
 from ..router import Router
-from .queue import MOST_ENTRIES, Action, Queue, is_lasting
+from .queue import MOST_ENTRIES, Action, OnDead, Queue, is_lasting
 
 Run = Callable[[Coroutine[Any, Any, Any]], Any]  # Runs the inbox's steps to their end
 
-TIMEOUT = timedelta(minutes=5)
 TICK_SECONDS = 0.1
 _GRACE_SECONDS = 2  # After the deadline, for Postgres' own timeouts and for a rollback
+_OUTAGE_GRACE_SECONDS = 5  # With a short timeout, a slow start must not look like an outage.
+_MOST_YOUTH_SECONDS = 60
 _MOST_TRIES = 3  # For a handler that loses its connection, and for a request during a stop
 _MOST_TRIES_TO_DELETE = 20  # About 80 seconds
 _MISTAKES = (SetupError, AttributeError, ImportError, KeyError, NameError, TypeError)  # At the start, no wait mends these.
-_HUNG = "a handler is still running after its timeout; let this error end the process, which frees its thread and its locks"
+_HUNG = "a handler was still running at its timeout; let this error end the process, which frees its thread and its locks"
+_OUTAGE = "the database or SQS has been unavailable for longer than the timeout; let this error end the process"
 
 
 class Stop(Protocol):
@@ -48,6 +53,8 @@ class _Held:
 
     record: dict[str, Any]
     due: float  # When its action is sent
+    visibility: int  # The seconds that its action sets
+    is_redelivered: bool
     action: Action = "extend"  # While it waits or runs
     is_in_request: bool = False
     n_failed_requests: int = 0
@@ -56,24 +63,36 @@ class _Held:
     is_stalled: bool = False  # It has met an outage, and will be tried again.
     n_lost_connections: int = 0
 
+    def release(self, after_seconds: int) -> None:
+        self.action, self.visibility, self.due, self.n_failed_requests = "release", after_seconds, 0, 0
+
 
 class Worker:
     def __init__(
-        self, consumer: Consumer, url: str, router: Router, concurrency: int, timeout: timedelta, sqs: Any, stop: Stop | None
+        self,
+        consumer: Consumer,
+        url: str,
+        router: Router,
+        concurrency: int,
+        timeout: timedelta,
+        sqs: Any,
+        stop: Stop | None,
+        on_dead: OnDead,
     ) -> None:
         if not isinstance(concurrency, int) or concurrency < 1:
             raise ValueError("concurrency must be 1 or more")
         self._consumer, self._concurrency, self._seconds, self._stop = consumer, concurrency, seconds_of(timeout), stop or Event()
         router.refuse_async_handlers(consumer.database)
-        self._router, self._queue = router, Queue(url, sqs, concurrency)
+        self._router, self._queue = router, Queue(url, sqs, concurrency, on_dead)
         self._reports: deque[Callable[[], object]] = deque()
         self._waiting: SimpleQueue[_Held | None] = SimpleQueue()
         self._held: list[_Held] = []
         self._finished_at: deque[float] = deque(maxlen=(self._queue.batch_size - 1) * concurrency)
         self._slots: list[futures.Future[None]] = []
-        self._n_polls = self._n_failed_polls = 0
-        self._poll_at = 0.0
-        self._has_backlog = self._is_stopped = False
+        self._n_requested = self._n_failed_polls = 0  # The first counts the messages that the open polls may bring.
+        self._poll_at = self._young_until = 0.0
+        self._well_at = time.monotonic()  # When there was last no sign of an outage
+        self._has_backlog = self._has_seen_first_delivery = self._has_lost_patience = self._is_stopped = False
         self._failure: BaseException | None = None
         self._has_reports, self._ended = Event(), Event()
 
@@ -84,12 +103,13 @@ class Worker:
         self._run_steps = run_steps
         self._start(self._prepare, self._start_slots)
         try:
-            while self._held or self._n_polls or not (self._failure or self._is_stopping()):
+            while self._held or self._n_requested or not self._is_stopping():
                 self._has_reports.wait(TICK_SECONDS)
                 self._has_reports.clear()
                 while self._reports:
                     self._reports.popleft()()
                 self._give_up_hung_handlers()
+                self._give_up_in_outage()
                 self._poll()
                 self._send_due_actions()
         finally:
@@ -122,7 +142,7 @@ class Worker:
 
     def _prepare(self) -> None:
         """Waits for SQS and for the database. A worker that starts in an outage must not use up deliveries."""
-        checks = {"a request to SQS failed": self._queue.read_visibility, "no connection to the database": self._probe_database}
+        checks = {"a request to SQS failed": self._queue.read_settings, "no connection to the database": self._probe_database}
         for event, check in checks.items():
             n_failures = 0
             while not self._ended.wait(_backoff(n_failures)):
@@ -149,24 +169,28 @@ class Worker:
         self._stop_if_failed(prepared)
         if not self._is_stopping():
             logs.write(logging.INFO, "worker started", {"consumer": self._consumer.name, "concurrency": self._concurrency})
+            self._well_at = time.monotonic()
+            self._young_until = self._well_at + self._youth_seconds()
             self._slots = [self._start(self._run_slot, self._stop_if_failed) for _ in range(self._concurrency)]
+
+    def _youth_seconds(self) -> int:
+        """For this long, a new worker expects the message that may have killed the last one."""
+        return min(self._queue.visibility, _MOST_YOUTH_SECONDS)
 
     def _run_slot(self) -> None:
         n_stalls = 0
         while (held := self._waiting.get()) and not self._is_stopping():
             try:
                 is_done = copy_context().run(self._handle, held)
-            except BaseException as error:  # Such as a handler's sys.exit(), or a missing schema
+            except BaseException as error:  # Such as a handler's sys.exit() or its timeout, or a missing schema
                 self._reports.append(partial(self._fail, error))
                 self.stop()
                 is_done = False
             if is_done is None:
                 self._waiting.put(held)  # Another slot may have a connection.
-                if self._failure:  # A hung handler may have the pool's last one.
-                    self.stop()
             else:
                 self._reports.append(partial(self._finish, held, is_done))
-                if self._waiting.qsize() % self._queue.batch_size == 0:  # In a backlog, once for each batch is enough.
+                if held.is_redelivered or self._waiting.qsize() % self._queue.batch_size == 0:  # In a backlog, once a batch is enough.
                     self._has_reports.set()
             if n_stalls := n_stalls + 1 if is_done is None else 0:
                 self._ended.wait(_backoff(n_stalls))
@@ -177,7 +201,7 @@ class Worker:
         """Returns whether the message is done, or None if its failure was the database's."""
         database, deadline = self._consumer.database, Deadline(self._seconds, _GRACE_SECONDS)
         delivery = held.delivery = Delivery(database, deadline, starts_when_connected=True)
-        delivery.is_retry = held.is_stalled
+        delivery.is_retry, delivery.is_retried_if_lost = held.is_stalled, held.n_lost_connections + 1 < _MOST_TRIES
         try:
             with database.message_scope():
                 self._run_steps(self._consumer.deliver(delivery, held.record, self._router))
@@ -187,10 +211,11 @@ class Worker:
         except Exception as error:  # The inbox has logged it.
             if isinstance(error, SetupError) and delivery.is_outage(error):
                 raise
-            # A restart looks the same as a message that kills its connection each time.
-            is_lost = delivery.stage == "handling" and delivery.has_lost_connection and not deadline.has_passed()
+            if delivery.stage == "handling" and deadline.has_passed():
+                raise OutOfTime(_HUNG) from None
+            is_lost = delivery.stage == "handling" and delivery.will_be_retried()
             held.n_lost_connections += is_lost
-            held.is_stalled = delivery.is_outage(error) or (is_lost and held.n_lost_connections < _MOST_TRIES)
+            held.is_stalled = is_lost or delivery.is_outage(error)
             return None if held.is_stalled else False
         finally:
             held.delivery = None
@@ -198,60 +223,106 @@ class Worker:
     def _finish(self, held: _Held, is_done: bool) -> None:
         """A failed message comes again when its visibility ends."""
         self._finished_at.append(now := time.monotonic())
-        if is_done:  # A standard queue's waits for others, to fill a batch.
-            wait = 1 if self._queue.batch_size > 1 else 0
+        self._well_at = now
+        if is_done:  # A standard queue's waits for others, to fill a batch, unless a crash could cost it yet another delivery.
+            wait = 1 if self._queue.batch_size > 1 and not held.is_redelivered else 0
             held.action, held.due, held.n_failed_requests = "delete", min(held.due, now + wait), 0
         elif held in self._held:
             self._held.remove(held)
 
     def _give_up_hung_handlers(self) -> None:
-        """After the first, a new slot helps to finish the other messages. Back in the queue, they could follow it at each delivery."""
         grace = 30 if self._consumer.database.is_async else _GRACE_SECONDS  # An async one is cancelled, unless it blocks the loop.
-        for held in list(self._held):
+        for held in self._unfinished():
             if (delivery := held.delivery) and delivery.stage != "connecting" and delivery.deadline.is_overdue(grace):
+                if delivery.stage == "recording":  # No handler has started.
+                    self._lose_patience()
+                    continue
                 self._held.remove(held)
-                error = OutOfTime(_HUNG)
+                self._fail(error := OutOfTime(_HUNG))
                 self._consumer.log_failure(delivery, held.record, error)
                 self._slots.append(in_thread(self._run_alone, self._consumer.note(delivery, held.record, error)))
-                if self._failure:
-                    self.stop()
-                else:
-                    self._failure = error
-                    self._slots.append(self._start(self._run_slot, self._stop_if_failed))
+
+    def _give_up_in_outage(self) -> None:
+        """Messages that wait for the pool meet no outage while another handler runs."""
+        now, unfinished = time.monotonic(), self._unfinished()
+        is_idle = self._slots and not unfinished and not self._n_failed_polls
+        if is_idle or any(map(_is_in_handler, unfinished)):
+            self._well_at = now
+        elif now > self._well_at + self._seconds + _OUTAGE_GRACE_SECONDS:
+            self._lose_patience()
+
+    def _lose_patience(self) -> None:
+        self._has_lost_patience = True
+        self._fail(OutboxError(_OUTAGE))
+
+    def _unfinished(self) -> list[_Held]:
+        return [it for it in self._held if it.action == "extend"]
 
     def _poll(self) -> None:
         """Receives ahead only about a second's work, so that slow handlers leave the backlog to other workers."""
-        now, unfinished = time.monotonic(), [it for it in self._held if it.action == "extend"]
-        is_down = any(it.is_stalled and getattr(it.delivery, "stage", None) != "handling" for it in unfinished)
-        if self._slots and not (is_down or self._failure or self._is_stopping() or now < self._poll_at):
-            room = self._concurrency + sum(at > now - 1 for at in self._finished_at) - len(unfinished)
-            while self._n_polls * self._queue.batch_size < room and (self._has_backlog or not self._n_polls):
-                self._n_polls += 1
-                self._start(self._queue.receive, self._take)
+        now, unfinished = time.monotonic(), self._unfinished()
+        is_down = any(it.is_stalled and not _is_in_handler(it) for it in unfinished)
+        if not self._slots or is_down or self._is_stopping() or now < self._poll_at:
+            return
+        if now < self._young_until and not self._has_seen_first_delivery:
+            ahead, room = 0, 1 - len(self._held)
+        else:
+            ahead = sum(at > now - 1 for at in self._finished_at)
+            room = self._concurrency + ahead - len(unfinished)
+        least = min(max(ahead, 1), self._queue.batch_size)
+        while (most := min(room - self._n_requested, self._queue.batch_size)) >= least and (self._has_backlog or not self._n_requested):
+            self._n_requested += most
+            self._start(partial(self._queue.receive, most), partial(self._take, most))
 
-    def _take(self, reply: futures.Future[list[dict[str, Any]]]) -> None:
-        self._n_polls -= 1
+    def _take(self, n_requested: int, reply: futures.Future[list[dict[str, Any]]]) -> None:
+        self._n_requested -= n_requested
         records = self._result_of(reply)
         self._has_backlog, self._n_failed_polls = bool(records), self._n_failed_polls + 1 if records is None else 0
         self._poll_at = time.monotonic() + _backoff(self._n_failed_polls)
-        for record in records or ():
-            self._held.append(_Held(record, time.monotonic() + self._queue.visibility / 2))
-            self._waiting.put(self._held[-1])
+        to_run = [held for held in map(self._hold, records or ()) if held.action == "extend"]
+
+        def start(_: object = None) -> None:
+            for held in to_run:
+                self._waiting.put(held)
+
+        if spread := [it for it in to_run if it.visibility != self._queue.visibility]:
+            self._send("extend", spread).add_done_callback(start)  # First, because a handler may end the process at once.
+        else:
+            start()
+
+    def _hold(self, record: dict[str, Any]) -> _Held:
+        """If the process dies, its redelivered messages come back apart. So the one that kills it has other neighbours each time."""
+        now, count = time.monotonic(), n_deliveries(record) or 1
+        held = _Held(record, now + self._queue.visibility / 2, self._queue.visibility, is_redelivered=count > 1)
+        self._has_seen_first_delivery |= count == 1
+        if count >= SUSPECT_DELIVERY and now < self._young_until and not self._queue.has_dead_letter_queue:
+            held.release(_spread(self._youth_seconds(), SystemRandom().randrange(MOST_ENTRIES)))
+        elif held.is_redelivered:
+            held.visibility = _spread(held.visibility, sum(it.is_redelivered for it in self._unfinished()))
+        self._held.append(held)
+        return held
 
     def _send_due_actions(self) -> None:
-        now, is_ending = time.monotonic(), self._is_stopping() or self._failure
-        if self._is_stopping() and not self._n_polls:  # Its own poll would receive them again.
+        if self._is_stopping() and not self._n_requested:  # Its own poll would receive them again.
             with suppress(Empty):
                 while held := self._waiting.get_nowait():
-                    held.action, held.due, held.n_failed_requests = "release", now, 0
+                    held.release(0)
+            for held in self._unfinished() if self._has_lost_patience else ():
+                if getattr(held.delivery, "stage", None) in ("connecting", "recording"):  # Its slot may never return.
+                    held.release(0)
+        now = time.monotonic()
         for action in ("extend", "delete", "release"):
             ready = sorted((it for it in self._held if it.action == action and not it.is_in_request), key=lambda it: it.due)
             for batch in (ready[start : start + MOST_ENTRIES] for start in range(0, len(ready), MOST_ENTRIES)):
-                may_go_early = action == "delete" and (is_ending or len(batch) == MOST_ENTRIES)
+                may_go_early = action == "delete" and (self._is_stopping() or len(batch) == MOST_ENTRIES)
                 if batch[0].due <= now or (may_go_early and not any(it.n_failed_requests for it in batch)):
-                    for held in batch:
-                        held.is_in_request = True
-                    self._start(partial(self._queue.apply, action, [it.record for it in batch]), partial(self._note, action, batch))
+                    self._send(action, batch)
+
+    def _send(self, action: Action, batch: list[_Held]) -> futures.Future[dict[int, str]]:
+        for held in batch:
+            held.is_in_request = True
+        request = partial(self._queue.apply, action, [(it.record, it.visibility) for it in batch])
+        return self._start(request, partial(self._note, action, batch))
 
     def _note(self, action: Action, batch: list[_Held], reply: futures.Future[dict[int, str]]) -> None:
         """If a deletion is given up, the message comes again as a duplicate."""
@@ -264,7 +335,7 @@ class Worker:
             if held.action == action and held in self._held:
                 held.n_failed_requests = held.n_failed_requests + 1 if codes is None or index in codes else 0
                 held.due = now + (_backoff(held.n_failed_requests) or self._queue.visibility / 2)
-                most_tries = _MOST_TRIES if self._failure or self._is_stopping() else _MOST_TRIES_TO_DELETE
+                most_tries = _MOST_TRIES if self._is_stopping() else _MOST_TRIES_TO_DELETE
                 if action != "extend" and not 0 < held.n_failed_requests < most_tries:
                     self._held.remove(held)
 
@@ -275,6 +346,14 @@ class Worker:
         if is_lasting(error):
             self._fail(error)
         return None
+
+
+def _is_in_handler(held: _Held) -> bool:
+    return getattr(held.delivery, "stage", None) == "handling"
+
+
+def _spread(seconds: int, place: int) -> int:
+    return seconds + place % MOST_ENTRIES * min(max(seconds // MOST_ENTRIES, 1), 60)
 
 
 def _backoff(n_failures: int) -> float:

@@ -1,9 +1,10 @@
-"""Measures how fast each kind of worker clears a standard queue's backlog, on a mock of SQS that answers in 20 ms.
+"""Measures how fast each kind of worker clears a backlog, on a mock of SQS that answers in 20 ms.
 
 Each runs in a process of its own, with the same inbox and a handler that inserts one row.
 The time is from the first poll to the last deletion.
 """
 
+import hashlib
 import json
 import os
 import statistics
@@ -11,17 +12,18 @@ import subprocess
 import sys
 import threading
 import time
+from collections import deque
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
 import psycopg
-
 from outbox_client import install_sql
-
-from .. import servers
+from tests.servers import empty_database, execute
 
 LATENCY_SECONDS = 0.02
+N_GROUPS = 100
 N_ROUNDS = int(os.environ.get("ROUNDS", "5"))
 SETUP = """
 import os, boto3, psycopg
@@ -50,17 +52,30 @@ engine = SqsListenerEngine(url, lambda message: inbox.handle(message.md, handler
 engine.start()
 engine.join()
 """
-# The code, and the size of its backlog
-KINDS = {"worker": ("inbox.work(url, handlers, concurrency=4)", 4000), "loop": (LOOP, 150), "sqs-fargate-listener": (LISTENER, 4000)}
+PYTHON = [sys.executable, "-c"]
+NODE = ["node", str(Path(__file__).parent.parent / "typescript/test/dist/support/worker-bench.js")]
+# The command, the queue, and the size of its backlog
+KINDS = {
+    "python": ([*PYTHON, SETUP + "inbox.work(url, handlers)"], "orders", 4000),
+    "python_fifo": ([*PYTHON, SETUP + "inbox.work(url, handlers)"], "orders.fifo", 600),
+    "loop": ([*PYTHON, SETUP + LOOP], "orders", 150),
+    "sqs-fargate-listener": ([*PYTHON, SETUP + LISTENER], "orders", 4000),
+    "typescript": (NODE, "orders", 4000),
+    "typescript_fifo": (NODE, "orders.fifo", 600),
+    "sqs-consumer": ([*NODE, "sqs-consumer"], "orders", 2000),
+}
+COMPARISONS = [("python", "loop"), ("python", "sqs-fargate-listener"), ("typescript", "sqs-consumer")]
 
 
 class MockSqs(ThreadingHTTPServer):
     request_queue_size = 64
 
-    def __init__(self, n_messages: int) -> None:
+    def __init__(self, n_messages: int, is_fifo: bool) -> None:
+        """In a FIFO queue, a message becomes visible when the one before it in its group is deleted."""
         super().__init__(("127.0.0.1", 0), _Request)
         self.n_calls, self.first_poll, self.last_deletion, self.is_empty = 0, 0.0, 0.0, threading.Event()
-        self._lock, self._waiting, self._undeleted = threading.Lock(), list(range(n_messages)), set(map(str, range(n_messages)))
+        self._lock, self._undeleted, self._is_fifo = threading.Lock(), set(range(n_messages)), is_fifo
+        self._waiting = deque(range(N_GROUPS if is_fifo else n_messages))
 
     def answer(self, action: str, request: Any) -> dict[str, Any]:
         with self._lock:
@@ -71,12 +86,15 @@ class MockSqs(ThreadingHTTPServer):
                 self.first_poll = self.first_poll or time.monotonic()
                 return {
                     "Messages": [
-                        _message(self._waiting.pop()) for _ in range(min(request.get("MaxNumberOfMessages", 1), len(self._waiting)))
+                        _message(self._waiting.popleft()) for _ in range(min(request.get("MaxNumberOfMessages", 1), len(self._waiting)))
                     ]
                 }
             entries = request.get("Entries", [request])
             if action.startswith("Delete") and self._undeleted:
-                self._undeleted -= {it["ReceiptHandle"] for it in entries}
+                for number in {int(it["ReceiptHandle"]) for it in entries} & self._undeleted:
+                    self._undeleted.remove(number)
+                    if self._is_fifo and number + N_GROUPS in self._undeleted:
+                        self._waiting.append(number + N_GROUPS)
                 self.last_deletion = time.monotonic()
                 if not self._undeleted:
                     self.is_empty.set()
@@ -101,16 +119,24 @@ class _Request(BaseHTTPRequestHandler):
 def _message(n: int) -> dict[str, Any]:
     values = {"message_id": str(uuid4()), "message_type": "order.placed.v1"}
     attributes = {name: {"DataType": "String", "StringValue": value} for name, value in values.items()}
-    return {"MessageId": str(n), "ReceiptHandle": str(n), "Body": json.dumps({"id": n}), "MessageAttributes": attributes}
+    body = json.dumps({"id": n})
+    return {
+        "MessageId": str(n),
+        "ReceiptHandle": str(n),
+        "Body": body,
+        "MD5OfBody": hashlib.md5(body.encode(), usedforsecurity=False).hexdigest(),
+        "MessageAttributes": attributes,
+        "Attributes": {"ApproximateReceiveCount": "1"},
+    }
 
 
-def measure(url: str, code: str, n_messages: int) -> dict[str, float]:
-    servers.execute(url, "TRUNCATE invoice, outbox.inbox")
-    with MockSqs(n_messages) as sqs:
+def measure(url: str, command: list[str], queue: str, n_messages: int) -> dict[str, float]:
+    execute(url, "TRUNCATE invoice, outbox.inbox")
+    with MockSqs(n_messages, queue.endswith(".fifo")) as sqs:
         threading.Thread(target=sqs.serve_forever, daemon=True).start()
         endpoint = f"http://127.0.0.1:{sqs.server_port}"
-        settings = {"DATABASE_URL": url, "AWS_ENDPOINT_URL": endpoint, "QUEUE_URL": f"{endpoint}/1/orders", "LOG_LEVEL": "WARNING"}
-        with subprocess.Popen([sys.executable, "-c", SETUP + code], env=os.environ | settings) as process:
+        settings = {"DATABASE_URL": url, "AWS_ENDPOINT_URL": endpoint, "QUEUE_URL": f"{endpoint}/1/{queue}", "LOG_LEVEL": "WARNING"}
+        with subprocess.Popen(command, env=os.environ | settings) as process:
             is_empty = sqs.is_empty.wait(120)
             process.kill()
         sqs.shutdown()
@@ -120,13 +146,13 @@ def measure(url: str, code: str, n_messages: int) -> dict[str, float]:
 
 
 def main() -> None:
-    with servers.empty_database() as url:
-        servers.execute(url, f"{install_sql()}; CREATE TABLE invoice (order_id int)")
+    with empty_database() as url:
+        execute(url, f"{install_sql()}; CREATE TABLE invoice (order_id int)")
         rounds = [{name: measure(url, *kind) for name, kind in KINDS.items()} for _ in range(N_ROUNDS)]
     results = {name: {it: round(statistics.median(one[name][it] for one in rounds), 2) for it in rounds[0][name]} for name in KINDS}
     rate = {name: result["messages_per_second"] for name, result in results.items()}
-    ratios = {f"worker_vs_{name}": round(rate["worker"] / rate[name], 2) for name in KINDS if name != "worker"}
-    print(json.dumps({"worker_calls_per_message": results["worker"]["calls_per_message"], **ratios, "workers": results}, indent=2))
+    ratios = {f"{ours}_vs_{peer}": round(rate[ours] / rate[peer], 2) for ours, peer in COMPARISONS}
+    print(json.dumps({**ratios, "workers": results}, indent=2))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,226 @@
+// Polls a queue and runs the inbox. docs/reference/inbox.md has the rules, and contributing/packages.md their reasons.
+
+import type { AwsClient } from "../../aws-client.js";
+import { OutboxError, SetupError } from "../../errors.js";
+import { sleep } from "../../timer.js";
+import { ANSWER_MS, type Setback, type Watch } from "../delivery.js";
+import { deliveriesOf, SUSPECT_DELIVERY } from "../subject.js";
+import { countDown } from "../time-limit.js";
+import { type Entry, MOST_ENTRIES, openQueue, type Queue, type SqsMessage } from "./queue.js";
+
+export interface WorkOptions {
+  /** The handlers that run at once. The default is 4. Give your pool at least as many connections. */
+  concurrency?: number | undefined;
+  /** If a handler or an outage lasts longer, the worker ends. The default is five minutes. */
+  timeoutMs?: number | undefined;
+  /** With `"continue"`, a FIFO queue may have a dead-letter queue, and a group then goes on without its failed message. */
+  onDead?: "hold" | "continue" | undefined;
+  /** Stops the worker, as SIGTERM does. */
+  signal?: AbortSignal | undefined;
+  /** Your own `SQSClient`. */
+  sqs?: AwsClient | undefined;
+}
+
+/** What the worker needs from its inbox, which logs each failure itself. Both calls reject if no wait would help. */
+export interface Steps {
+  /** Whether a message could be recorded now. */
+  probe(): Promise<boolean>;
+  handle(record: object, watch: Watch): Promise<"done" | Setback>;
+  log(level: "info" | "warn", message: string, fields: object): void;
+}
+
+/** A received message, until the worker has no more to do for it. */
+type Held = Entry & { isRedelivered: boolean; extendAt: number; isInHandler?: boolean; isStalled?: boolean };
+
+const TICK_MS = 100;
+/** With a short timeout, a slow start must not look like an outage. */
+const OUTAGE_GRACE_MS = 5000;
+const MOST_YOUTH_SECONDS = 60;
+const MOST_LOST_CONNECTIONS = 3;
+const HUNG = "a handler was still running at its timeout: let this error end the process";
+const OUTAGE = "the database or SQS has been unavailable for too long: let this error end the process";
+const REORDERS =
+  "this FIFO queue has a dead-letter queue, so a group's later messages would overtake one that keeps failing. " +
+  "First raise the queue's retention to 14 days and add the alarms for a held group, and then remove its redrive policy. " +
+  'If a group may go on without its failed message, pass onDead: "continue"';
+
+const now = () => performance.now();
+const backoff = (failures: number) => Math.min(TICK_MS * 2 ** failures, 5000);
+const spread = (seconds: number, place: number) => seconds + (place % MOST_ENTRIES) * Math.min(Math.max(Math.floor(seconds / MOST_ENTRIES), 1), 60);
+
+export async function work(url: string, steps: Steps, options: WorkOptions & { concurrency: number; timeoutMs: number }): Promise<void> {
+  const { concurrency, timeoutMs, onDead = "hold" } = options;
+  if (onDead !== "hold" && onDead !== "continue") throw new TypeError('onDead must be "hold" or "continue"');
+  const ending = new AbortController();
+  const signal = AbortSignal.any([ending.signal, ...(options.signal ? [options.signal] : [])]);
+  const failures: unknown[] = [];
+  const stop = () => ending.abort();
+  const fail = (error: unknown) => failures.push(error) && stop();
+  const queue = await openQueue(url, options.sqs, (cause, isLasting) => {
+    steps.log("warn", "a request to SQS failed", { "error.type": cause });
+    if (isLasting) fail(new SetupError(`a request to SQS failed with ${cause}: check the queue's URL, the credentials and their permissions`));
+  });
+
+  /** A worker that starts in an outage must not use up deliveries. */
+  async function prepare(): Promise<Settings | undefined> {
+    const patience = countDown(timeoutMs + OUTAGE_GRACE_MS);
+    for (let tries = 0; !signal.aborted; await sleep(backoff(++tries), signal)) {
+      const attributes = await queue.attributes();
+      const [isFifo, hasDeadLetterQueue] = [url.includes(".fifo"), Boolean(attributes?.RedrivePolicy)];
+      if (isFifo && hasDeadLetterQueue && onDead === "hold") throw new SetupError(REORDERS);
+      const visibility = Math.max(Number(attributes?.VisibilityTimeout), 2); // An extension needs some time.
+      // With one message from each poll, SQS itself keeps a group in order.
+      if (attributes && (await steps.probe())) return { concurrency, timeoutMs, visibility, hasDeadLetterQueue, batchSize: isFifo ? 1 : MOST_ENTRIES };
+      if (patience() <= 0) throw new OutboxError(OUTAGE);
+    }
+    return undefined;
+  }
+
+  process.on("SIGTERM", stop);
+  try {
+    const settings = await prepare();
+    if (settings) await new Worker(queue, steps, settings, signal, fail).run();
+  } finally {
+    process.off("SIGTERM", stop);
+  }
+  if (failures.length > 0) throw failures[0];
+}
+
+type Settings = { concurrency: number; timeoutMs: number; visibility: number; hasDeadLetterQueue: boolean; batchSize: number };
+
+/** A message goes from `waiting` to `running`, and then to `done`, unless it fails or is returned. */
+class Worker {
+  readonly #waiting: Held[] = [];
+  readonly #running = new Set<Held>();
+  readonly #done: Held[] = [];
+  readonly #tasks = new Set<Promise<unknown>>();
+  /** The messages that the open polls may bring. */
+  #requested = 0;
+  #failedPolls = 0;
+  #hasBacklog = false;
+  #hasSeenFirstDelivery = false;
+  #finishedAt: number[] = [];
+  #deleteAt = Infinity;
+  readonly #startedAt = now();
+  /** When there was last no sign of an outage. */
+  #wellAt = now();
+
+  constructor(
+    private readonly queue: Queue,
+    private readonly steps: Steps,
+    private readonly settings: Settings,
+    private readonly stopping: AbortSignal,
+    private readonly fail: (error: unknown) => void,
+  ) {}
+
+  async run(): Promise<void> {
+    this.steps.log("info", "worker started", { concurrency: this.settings.concurrency });
+    for (this.#advance(); !this.stopping.aborted || this.#tasks.size > 0; this.#advance()) await sleep(TICK_MS);
+  }
+
+  /** For this long, a new worker expects the message that may have killed the last one. */
+  get #youthSeconds(): number {
+    return Math.min(this.settings.visibility, MOST_YOUTH_SECONDS);
+  }
+
+  get #isYoung(): boolean {
+    return now() < this.#startedAt + this.#youthSeconds * 1000;
+  }
+
+  #start(task: Promise<unknown>): void {
+    const ended: Promise<unknown> = task.catch(this.fail).then(() => this.#tasks.delete(ended) && this.#advance());
+    this.#tasks.add(ended);
+  }
+
+  /** Starts whatever is due. It runs at each tick, and after each task. */
+  #advance(): void {
+    const { concurrency, visibility, timeoutMs } = this.settings;
+    const isStopping = this.stopping.aborted;
+    if (!isStopping) for (const held of this.#waiting.splice(0, concurrency - this.#running.size)) this.#start(this.#handle(held));
+    const unfinished = [...this.#running, ...this.#waiting];
+    // Messages that wait for the pool meet no outage while another handler runs.
+    if (unfinished.length === 0 ? this.#failedPolls === 0 : unfinished.some((it) => it.isInHandler)) this.#wellAt = now();
+    if (!isStopping && now() > this.#wellAt + timeoutMs + OUTAGE_GRACE_MS) this.fail(new OutboxError(OUTAGE));
+
+    if (this.#done.length >= MOST_ENTRIES || now() >= this.#deleteAt || (isStopping && this.#done.length > 0)) {
+      this.#deleteAt = Infinity;
+      this.#start(this.queue.apply("delete", this.#done.splice(0)));
+    }
+    const expiring = unfinished.filter((it) => it.extendAt <= now());
+    for (const held of expiring) held.extendAt = now() + visibility * 500;
+    if (expiring.length > 0) this.#start(this.queue.apply("hide", expiring));
+
+    if (!this.stopping.aborted) this.#pollIfRoom(unfinished);
+    // An open poll would receive them again.
+    const returned = isStopping && this.#requested === 0 ? this.#waiting.splice(0) : [];
+    if (returned.length > 0) this.#start(this.queue.apply("hide", returned.map(({ record }) => ({ record, visibility: 0 }))));
+  }
+
+  /** Receives ahead only about a second's work, so that slow handlers leave the backlog to other workers. */
+  #pollIfRoom(unfinished: Held[]): void {
+    const { concurrency, batchSize } = this.settings;
+    if (unfinished.some((it) => it.isStalled && !it.isInHandler)) return;
+    this.#finishedAt = this.#finishedAt.filter((at, place, all) => at > now() - 1000 && all.length - place <= (batchSize - 1) * concurrency);
+    const isCareful = this.#isYoung && !this.#hasSeenFirstDelivery;
+    const ahead = isCareful ? 0 : this.#finishedAt.length;
+    const room = isCareful ? 1 - this.#tasks.size : concurrency + ahead - unfinished.length;
+    while (room - this.#requested >= Math.min(Math.max(ahead, 1), batchSize) && (this.#hasBacklog || this.#requested === 0)) {
+      this.#start(this.#poll(Math.min(room - this.#requested, batchSize)));
+    }
+  }
+
+  async #poll(most: number): Promise<void> {
+    this.#requested += most;
+    const records = await this.queue.receive(most, this.settings.visibility);
+    this.#hasBacklog = Boolean(records?.length);
+    this.#failedPolls = records ? 0 : this.#failedPolls + 1;
+    await (records ? this.#take(records) : sleep(backoff(this.#failedPolls), this.stopping));
+    this.#requested -= most;
+  }
+
+  /** If the process dies, its redelivered messages come back apart. So the one that kills it has other neighbours each time. */
+  async #take(records: SqsMessage[]): Promise<void> {
+    const { visibility, hasDeadLetterQueue } = this.settings;
+    const [toRun, toHide]: [Held[], Entry[]] = [[], []];
+    let redelivered = [...this.#running, ...this.#waiting].filter((it) => it.isRedelivered).length;
+    for (const record of records) {
+      const count = deliveriesOf(record) ?? 1;
+      this.#hasSeenFirstDelivery ||= count === 1;
+      const mustWait = count >= SUSPECT_DELIVERY && this.#isYoung && !hasDeadLetterQueue;
+      const seconds = mustWait ? spread(this.#youthSeconds, Math.floor(Math.random() * MOST_ENTRIES)) : spread(visibility, count > 1 ? redelivered++ : 0);
+      if (seconds !== visibility) toHide.push({ record, visibility: seconds });
+      if (!mustWait) toRun.push({ record, visibility: seconds, isRedelivered: count > 1, extendAt: now() + visibility * 500 });
+    }
+    await this.queue.apply("hide", toHide); // First, because a handler may end the process at once.
+    this.#waiting.push(...toRun);
+  }
+
+  /** In an outage, the message keeps its place and is tried again. A failed one comes again when its visibility ends. */
+  async #handle(held: Held): Promise<void> {
+    const { timeoutMs, batchSize, visibility } = this.settings;
+    this.#running.add(held);
+    try {
+      for (let tries = 0, lost = 0; !this.stopping.aborted; await sleep(backoff(++tries), this.stopping)) {
+        const outcome = await this.steps.handle(held.record, { timeoutMs, isRetry: tries > 0, onHandler: () => (held.isInHandler = true) });
+        if (held.isInHandler) this.#wellAt = now();
+        // A restart looks the same as a message that kills its connection each time.
+        held.isStalled = outcome === "outage" || outcome === "silence" || (outcome === "lost" && ++lost < MOST_LOST_CONNECTIONS);
+        held.isInHandler = false;
+        // The package can't remove a silent connection from the pool, so only a new process gets a whole pool again.
+        if (outcome === "silence" && now() - this.#wellAt > ANSWER_MS - 1000) this.fail(new OutboxError(OUTAGE));
+        if (outcome === "hung") this.fail(new OutboxError(HUNG));
+        if (held.isStalled) continue;
+
+        this.#wellAt = now();
+        this.#finishedAt.push(now());
+        if (outcome !== "done") return;
+        // A standard queue's deletion waits for others, to fill a batch, unless a crash could cost the message yet another delivery.
+        this.#deleteAt = Math.min(this.#deleteAt, now() + (batchSize > 1 && !held.isRedelivered ? Math.min(visibility * 250, 1000) : 0));
+        return void this.#done.push(held);
+      }
+      this.#waiting.push(held);
+    } finally {
+      this.#running.delete(held);
+    }
+  }
+}
