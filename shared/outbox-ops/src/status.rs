@@ -139,22 +139,14 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
 
     let inbox = InboxSize::find(store).await?;
     let limit = Duration::from_secs_f64(options.limit_seconds());
-    let (failing, lock_error) = match FailingCount::find(store, limit).await {
-        Err(error) if error.is_lock_timeout() => (None, Some(error)),
-        found => (found?, None),
-    };
+    let failing = FailingCount::find(store, limit).await?;
     facts.has_only_consumers = (inbox.is_some() || failing.is_some())
-        && lock_error.is_none()
         && facts.last_runs.relay.is_none()
         && facts.hidden_rows.is_empty()
         && !store.guarded::<bool>(sql!("status/has_messages.sql")).await?;
     facts.failing = failing.unwrap_or_default();
 
     let mut status = Status::new(facts, options);
-    // The lock is usually among the problems. If it came later, nothing shows that all is well.
-    if let Some(error) = lock_error.filter(|_| status.healthy) {
-        return Err(error.into());
-    }
     status.notes.extend(relay_settings::note(store).await?);
     Ok(Status { inbox, ..status })
 }

@@ -5,7 +5,7 @@
 mod give_up;
 
 use outbox_consumer::Message;
-use outbox_ops::{Request, Shown, Status};
+use outbox_ops::{Request, Shown, Status, StatusOptions};
 use outbox_store::TimeLimits;
 use outbox_tests::Database;
 use serde_json::{Value, json};
@@ -103,14 +103,14 @@ async fn the_suggested_give_up_spares_a_message_that_has_failed_only_once() {
 }
 
 #[tokio::test]
-async fn status_reports_a_locked_inbox_although_it_cannot_count_the_failures() {
+async fn status_fails_and_names_the_lock_if_it_cannot_count_the_failures() {
     let db = Database::fresh().await;
     db.run(&note("billing", "a", Some("KeyError"))).await;
     let other = db.connect().await;
     other.batch_execute("BEGIN; LOCK outbox.inbox").await.unwrap();
-    let status = status(&db).await;
-    assert!(!status.healthy && !status.has_only_consumers);
-    assert!(json!(status.problems).to_string().contains("outbox.inbox"), "{:?}", status.problems);
+    let status = Request::Status(StatusOptions::default());
+    let error = Box::pin(status.run(&db.store(), "ada", TimeLimits::default())).await.unwrap_err();
+    assert!(error.to_string().contains("outbox.inbox is locked"), "{error}");
 }
 
 #[tokio::test]
