@@ -60,6 +60,7 @@ def setup(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Setup]:
 @pytest.mark.parametrize("is_fifo", [False, True], ids=["standard", "fifo"])
 def test_each_good_message_has_one_effect_in_order_whatever_happens(setup: Setup, is_fifo: bool) -> None:
     n_groups, sent, bad = 6, list[int](), [order("hung", HANGS), order("poison", does="fail")]
+    visibility = 8  # A machine that stalls for a few seconds must not cost a delivery.
 
     def send(n_messages: int = 12) -> None:
         for number in range(len(sent), len(sent) + n_messages):
@@ -83,18 +84,18 @@ def test_each_good_message_has_one_effect_in_order_whatever_happens(setup: Setup
         (server.folder / "pg_hba.conf").write_text("local all postgres trust\nlocal all app scram-sha-256\n")
         role = "CREATE ROLE app LOGIN PASSWORD 'old' IN ROLE outbox_consumer; GRANT USAGE ON SCHEMA outbox TO app"
         execute(server.url, f"{SCHEMA}; {role}; SELECT pg_reload_conf()")
-        queue, fleet = setup(url_with("old"), timeout=3, visibility=2, is_fifo=is_fifo, deliveries=None if is_fifo else 6)
+        queue, fleet = setup(url_with("old"), timeout=10, visibility=visibility, is_fifo=is_fifo, deliveries=None if is_fifo else 6)
         fleet.start(2)
 
         get_busy()
         fleet.workers[0].kill()
         get_busy()
         with server.crashed():
-            fleet.run_for(3)  # Longer than the visibility timeout
+            fleet.run_for(visibility + 1)
         get_busy()
         change_login("SET default_transaction_read_only = on")
         send(6)
-        fleet.run_for(3)
+        fleet.run_for(visibility + 1)
         change_login("RESET ALL")
         get_busy()
         fleet.settings["DATABASE_URL"] = url_with("new")

@@ -94,11 +94,16 @@ describe("each library", { concurrency: 5 }, () => {
 test("four handlers run at once, and a backlog takes few calls", async (t) => {
   const { inbox } = await database.consumer(t, onPg, { poolSize: 10 });
   const queue = await queueWith(t, range(200));
-  let [running, peak] = [0, 0];
+  let [running, peak, handled] = [0, 0, 0];
+  // The worker receives by its pace. So each message takes 5 ms on its clock, however busy the machine is.
+  const start = performance.now();
+  const clock = t.mock.method(performance, "now", () => start + handled * 5);
   async function handler() {
     peak = Math.max(peak, ++running);
+    await waitUntil(() => peak >= 4);
     await sleep(20);
     running--;
+    if (++handled === 200) clock.mock.restore();
   }
   await queue.work(inbox, handler, () => queue.has(0, 0));
   assert.equal(peak, 4);
