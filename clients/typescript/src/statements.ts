@@ -45,7 +45,8 @@ export function receive(consumer: string, messageId: string): Statement {
 /** With `limits`, it first lowers the transaction's timeouts. */
 export function receiveFor(consumer: string, messageId: string, keepDays: number | null, limits?: string[]): Statement {
   const { values, expected } = receive(consumer, messageId);
-  const sql = limits ? STATEMENTS.receive_within : STATEMENTS.receive_for;
+  const limited = limits?.length === 4 ? STATEMENTS.receive_briefly : STATEMENTS.receive_within; // The first of four is for the insert alone.
+  const sql = limits ? limited : STATEMENTS.receive_for;
   return { sql, values: [...values, keepDays?.toString() ?? null, ...(limits ?? [])], expected };
 }
 

@@ -28,8 +28,8 @@ async function queueWith(t: TestContext, bodies: string[], { visibility = 600, f
   const { url: QueueUrl } = await createQueue(t);
   await sqs.setQueueAttributes({ QueueUrl, Attributes: { VisibilityTimeout: `${visibility}` } });
   const text = (StringValue: string) => ({ DataType: "String", StringValue });
-  async function send(MessageBody: string, type = "t") {
-    await sqs.sendMessage({ QueueUrl, MessageBody, MessageAttributes: { message_id: text(randomUUID()), message_type: text(type) } });
+  async function send(MessageBody: string, type = "t", id = randomUUID()) {
+    await sqs.sendMessage({ QueueUrl, MessageBody, MessageAttributes: { message_id: text(id), message_type: text(type) } });
   }
   for (const body of bodies) await send(body);
 
@@ -87,6 +87,29 @@ describe("each library", { concurrency: 5 }, () => {
         await queue.has(0, 1);
       });
       assert.deepEqual([await own.effects(), await own.column("SELECT error_type AS text FROM outbox.failing")], [range(9), ["Error"]]);
+    });
+  }
+});
+
+describe("a duplicate of a slow message is a conflict, and no outage", { concurrency: 6 }, () => {
+  const cases = Object.entries(libraries).map(([name, connect]) => ({ name, connect, setup: "", handlersLimit: "150" }));
+  const revoke = "REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC";
+  cases.push({ name: "a login without set_config", connect: onPg, setup: revoke, handlersLimit: "10" });
+  for (const { name, connect, setup, handlersLimit } of cases) {
+    test(name, async (t) => {
+      const own = await createConsumerDatabase();
+      await own.owner.query(setup);
+      const { inbox, sql, log } = await own.consumer(t, connect, { poolSize: 2 });
+      const other = await new pg.Client(own.applicationUrl).connect();
+      t.after(() => other.end().then(() => own.drop()));
+      const [queue, id] = [await queueWith(t, ["new"]), randomUUID()];
+      await other.query(`BEGIN; SELECT outbox.receive('billing', '${id}')`);
+      await queue.send("duplicate", "t", id);
+      const handler: Handlers<unknown> = (tx) =>
+        sql(tx)`INSERT INTO effect SELECT round(extract(epoch FROM current_setting('lock_timeout')::interval), -1)`;
+      const errors = () => log.filter((line) => line.message === "message failed" || line.message === "no connection to the database");
+      await queue.work(inbox, handler, () => waitUntil(() => errors().length > 0).then(() => queue.has(0, 1)));
+      assert.deepEqual([errors().map((line) => line["error.type"]), await own.effects()], [["55P03"], [handlersLimit]]);
     });
   }
 });

@@ -30,6 +30,8 @@ const ROLLBACK_MS = 100;
 const RETRY_PAUSES_MS = [20, 40, 80, 160];
 /** How long a worker waits for the inbox's own statements. */
 export const ANSWER_MS = 20_000;
+/** How long a worker's duplicate waits for the delivery that has its row. A wait as long as `ANSWER_MS` would look like an outage. */
+const CONFLICT_MS = ANSWER_MS / 2;
 
 export type Result = "handled" | "duplicate";
 
@@ -42,6 +44,8 @@ export interface Watch {
   timeoutMs: number;
   /** The worker tries the same delivery of SQS again. */
   isRetry?: boolean;
+  /** Only then can the handler get a longer limit for locks than the inbox's own statement. */
+  maySetConfig?: boolean;
   onHandler?(): void;
 }
 
@@ -196,13 +200,19 @@ export class Delivery<Tx, Options> {
       this.#plan.timeLeft = countDown(this.#plan.watch.timeoutMs);
       this.#setAlarm();
     }
-    const left = this.#plan.timeLeft();
-    // A duplicate that waits for a lock must leave time for the other messages.
-    const limits = left === Infinity ? undefined : asLimits({ statement: left + ROLLBACK_MS / 2, lock: left / 2, pause: left + ROLLBACK_MS });
-    return this.#record(tx, limits).catch(async (error) => {
+    return this.#record(tx, this.#limits()).catch(async (error) => {
       if (sqlState(error) === READ_ONLY) await this.#leaveReadOnlyServer(scopeOf(tx) as Scope);
       throw error;
     });
+  }
+
+  /** A duplicate that waits for a lock must leave time for the other messages. */
+  #limits(): string[] | undefined {
+    const { watch, timeLeft } = this.#plan;
+    const left = timeLeft();
+    const limits = { statement: left + ROLLBACK_MS / 2, lock: left / 2, pause: left + ROLLBACK_MS };
+    if (!watch || limits.lock <= CONFLICT_MS) return left === Infinity ? undefined : asLimits(limits);
+    return watch.maySetConfig ? [String(CONFLICT_MS), ...asLimits(limits)] : asLimits({ ...limits, lock: CONFLICT_MS });
   }
 
   /** After a failover, the pool would keep its connection to the old writer. */

@@ -6,8 +6,10 @@ import { SetupError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { refuseUnknownOptions } from "../options.js";
 import type { Outbox } from "../outbox.js";
+import { queryText } from "../result.js";
 import { receiveFor } from "../statements.js";
 import { inTraceOf } from "../trace.js";
+import { scopeOf } from "../transaction/lookup.js";
 import type { Library } from "../transaction/traits.js";
 import { runAlone } from "./alone.js";
 import { type Batch, BatchFailedError, type BatchResponse, batchOfQueue, batchOfQueueOrBus, type Counts, type Outcome, runBatch } from "./batch.js";
@@ -57,6 +59,8 @@ export class Inbox<Tx, Options = never, Received = unknown> {
   readonly #consumer: string;
   readonly #options: InboxOptions<Options> & { keepDays: number | null; marginMs: number };
   readonly #cleaner: Cleaner<Tx> | undefined;
+  /** A worker finds this out before its first message. */
+  #maySetConfig = false;
 
   /** Each `consumer` name handles a message once. So give each effect its own name, and never change it. */
   // biome-ignore lint/suspicious/noExplicitAny: The types of the outbox's events don't matter here.
@@ -153,7 +157,8 @@ export class Inbox<Tx, Options = never, Received = unknown> {
     const steps: Steps = {
       probe: () => this.#probe(),
       log: (level, message, fields) => this.#log(level, message, fields),
-      handle: async (record, watch) => {
+      handle: async (record, given) => {
+        const watch = { ...given, maySetConfig: this.#maySetConfig };
         const attempt = await this.#attempt(record, choose, countDown(watch.timeoutMs), { wasConnected: false, watch });
         if ("error" in attempt && attempt.setback === "outage" && isMistake(attempt.error)) throw attempt.error;
         if (attempt.count === "handled") await this.#clean(1, countDown(ANSWER_MS));
@@ -166,7 +171,11 @@ export class Inbox<Tx, Options = never, Received = unknown> {
   /** Records a message that doesn't exist, and rolls that back. An empty transaction would pass on a read-only database. */
   async #probe(): Promise<boolean> {
     const delivery = this.#deliveryOf(randomUUID(), countDown(ANSWER_MS), { wasConnected: false });
-    const error = await delivery.run(() => Promise.reject(new Error("undo"))).catch((error) => error);
+    const askAndUndo = async (tx: Tx) => {
+      this.#maySetConfig = (await queryText(this.#outbox.adapter, scopeOf(tx)?.tx as Tx, STATEMENTS.may_set_config)) === "true";
+      throw new Error("undo");
+    };
+    const error = await delivery.run(askAndUndo).catch((error) => error);
     if (delivery.hasCalledHandler) return true;
     if (isMistake(error)) throw error;
     this.#log("error", "no connection to the database", describeWithText(error, "connection"));
