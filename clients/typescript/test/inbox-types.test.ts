@@ -6,6 +6,7 @@ import { createRequire } from "node:module";
 import { after, test } from "node:test";
 import { type Handler, type Handlers, ignore, NoHandlerError, type ReceivedMessage, readMessage } from "outbox-relay-client";
 import { sqsRecord } from "outbox-relay-client/testing";
+import type { EntityManager } from "typeorm";
 import { createConsumerDatabase, REPORTING } from "./support/consumer.js";
 import { libraries } from "./support/libraries.js";
 
@@ -159,3 +160,16 @@ for (const [name, connect] of Object.entries(libraries)) {
     assert.equal(tries, 3 + 5);
   });
 }
+
+test("TypeORM: a deadlock in a subscriber after the commit is reported", async (t) => {
+  const errors: unknown[] = [];
+  const { inbox, write } = await database.consumer(t, libraries.TypeORM ?? assert.fail(), { onError: (error) => errors.push(error) });
+  const deadlock = Object.assign(new Error("deadlock detected"), { code: "40P01" });
+  const failures = [deadlock];
+  const handler: Handlers<unknown> = (tx) => {
+    (tx as EntityManager).connection.subscribers.push({ afterTransactionCommit: () => (failures.pop() ? Promise.reject(deadlock) : undefined) });
+    return write(tx, "a");
+  };
+  await assert.rejects(inbox.handle(recordOf("t"), handler), deadlock);
+  assert.deepEqual([await database.effects(), errors], [["a"], [deadlock]]);
+});

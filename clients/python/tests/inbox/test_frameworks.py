@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery
-from django.db import IntegrityError, connections, transaction
+from django.db import IntegrityError, OperationalError, connections, transaction
 from django.test import TestCase
 from sqlalchemy import create_engine, event, func, insert, select, text
 from sqlalchemy.exc import DataError
@@ -247,6 +247,22 @@ def test_djangos_hooks_run_only_after_a_real_commit(library: Library) -> None:
         with pytest.raises(NotCommitted):
             handle(step)
     assert (handle(list), committed) == ("handled", [True])
+
+
+@only("django")
+def test_a_deadlock_in_a_hook_is_reported(library: Library, effects: Effects, caplog: pytest.LogCaptureFixture) -> None:
+    def deadlock() -> None:
+        connections[library.database].cursor().execute("DO $$ BEGIN RAISE deadlock_detected USING MESSAGE = 's3cret'; END $$")
+
+    async def handler(tx: Any, message: ReceivedMessage) -> None:
+        await library.write_body(tx, message)
+        transaction.on_commit(deadlock, library.database)
+
+    errors = list[Exception]()
+    with pytest.raises(OperationalError) as failure:
+        library.handle(library.inbox(on_error=lambda error, _: errors.append(error)), new_record(), handler)
+    assert (effects(), errors) == (["a"], [failure.value])
+    assert "message failed" in caplog.text and "s3cret" not in caplog.text
 
 
 @only("django")

@@ -98,6 +98,7 @@ export class Delivery<Tx, Options> {
   #isOutOfTime = false;
   #foundReadOnly = false;
   #isInHandler = false;
+  #hasHandlerReturned = false;
   #hasHung = false;
   #cancelAlarm = () => {};
   #onAlarm: ((error: Error) => void) | undefined;
@@ -158,11 +159,16 @@ export class Delivery<Tx, Options> {
     this.isConnecting = !this.#plan.wasConnected;
 
     const pauses = [...RETRY_PAUSES_MS];
+    let lateError: unknown;
     for (let reconnects = 0; ; ) {
+      this.#hasHandlerReturned = false;
       try {
-        return await this.#transact(handler);
+        const result = await this.#transact(handler);
+        if (result === "handled" || !lateError) return result;
+        break;
       } catch (error) {
         if (this.#isOutOfTime) throw error;
+        if (this.#hasHandlerReturned) lateError = error;
         // Back in the queue, messages that have collided would come again together, and collide again.
         const mostPause = isCollision(error) ? pauses.shift() : undefined;
         if (mostPause && mostPause < this.#plan.timeLeft()) {
@@ -173,6 +179,7 @@ export class Delivery<Tx, Options> {
         if (!this.isConnecting || !isStale(error) || library.traits?.onlyConnection || reconnects++ === MOST_RECONNECTS) throw error;
       }
     }
+    throw lateError; // Its retry has found a duplicate. So it came after the commit, as from a subscriber of TypeORM.
   }
 
   async #transact(handler: Work<Tx>): Promise<Result> {
@@ -266,6 +273,7 @@ export class Delivery<Tx, Options> {
       throw new OutboxError("the handler returned a function instead of calling it");
     }
     if (Array.isArray(returned)) await Promise.all(returned);
+    this.#hasHandlerReturned = true;
     return "handled";
   }
 }

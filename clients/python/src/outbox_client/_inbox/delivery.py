@@ -53,6 +53,7 @@ class Delivery:
         self.is_in_test = False
         self.is_retry = False  # A worker tries the same delivery of SQS again.
         self.is_retried_if_lost = False
+        self._has_handler_returned = False
         self._database = database
         self._may_reconnect = may_reconnect
         self._starts_when_connected = starts_when_connected
@@ -67,16 +68,23 @@ class Delivery:
 
     async def handle(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
         """Retries in place. Back in the queue, messages that have collided would come again together, and collide again."""
-        pauses = iter(_RETRY_PAUSES)
+        pauses, late_error = iter(_RETRY_PAUSES), None
         while True:
+            self._has_handler_returned = False
             try:
-                return await self._reconnecting(lambda: self._attempt(receive, message, handler))
+                outcome = await self._reconnecting(lambda: self._attempt(receive, message, handler))
+                break
             except Exception as error:
+                late_error = error if self._has_handler_returned else late_error
                 most = next(pauses, None)
                 if most is None or sqlstate_of(error) not in _STATES_TO_RETRY or self.is_in_test or self.deadline.is_overdue(-most):
                     raise
             pause = SystemRandom().uniform(0, most)
             await asyncio.sleep(pause) if self._database.is_async else time.sleep(pause)
+        if late_error and outcome == "duplicate":  # It came after the commit, as from one of Django's hooks.
+            self.stage = "handling"
+            raise late_error
+        return outcome
 
     async def probe(self, receive: Call[str]) -> None:
         """Raises unless a message could be recorded now."""
@@ -128,6 +136,7 @@ class Delivery:
                 handling.is_running = False
             handling.check()
             self.deadline.check()
+            self._has_handler_returned = True
 
         async with self._connection() as (checkout, handling), checkout.transaction():
             self.is_in_test, row = checkout.is_in_test, receive.make_arguments()
