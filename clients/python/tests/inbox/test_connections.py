@@ -5,7 +5,6 @@ import socket
 import sys
 from contextlib import ExitStack, closing
 from datetime import timedelta
-from functools import partial
 from typing import Any
 from unittest.mock import MagicMock, create_autospec
 from urllib.parse import urlsplit
@@ -146,13 +145,17 @@ def test_recording_a_message_waits_for_a_lock_only_half_of_the_time(
     assert "canceling statement due to lock timeout" in caplog.text
 
 
-def tcp_options(tx: Any) -> list[int]:
+def socket_of(tx: Any) -> socket.socket:
     """Of the driver's connection behind a handler's connection or session."""
     if hasattr(tx, "get_bind"):
         tx = getattr(tx, "sync_session", tx).connection().connection.driver_connection
     tx = tx.connection if hasattr(tx, "alias") else tx
     number = (tx if hasattr(tx, "fileno") else tx._transport.get_extra_info("socket")).fileno()
-    with socket.fromfd(number, socket.AF_INET, socket.SOCK_STREAM) as tcp:
+    return socket.fromfd(number, socket.AF_INET, socket.SOCK_STREAM)
+
+
+def tcp_options(tx: Any) -> list[int]:
+    with socket_of(tx) as tcp:
         options = [getattr(socket, name) for name in ("TCP_KEEPIDLE", "TCP_USER_TIMEOUT")]
         return [tcp.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE), *(tcp.getsockopt(socket.IPPROTO_TCP, it) for it in options)]
 
@@ -167,12 +170,29 @@ def options_in_handler(library: Library) -> list[int]:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has TCP_USER_TIMEOUT")
-def test_the_kernel_watches_each_connection_unless_the_user_has_other_values(library: Library, producer_url: str) -> None:
-    assert options_in_handler(library) == [1, 10, 15_000]
-    cases: list[Any] = [({"keepalives_idle": 77, "tcp_user_timeout": 99_000}, [1, 77, 99_000]), ({"keepalives": 0}, [0, 10, 15_000])]
-    for own, expected in cases:
-        with closing(Library(partial(psycopg.connect, producer_url, **own))) as other:
-            assert options_in_handler(other) == expected
+def test_the_kernel_watches_each_connection(library: Library) -> None:
+    assert [options_in_handler(library) for _ in range(4)] == [[1, 10, 15_000]] * 4
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has TCP_USER_TIMEOUT")
+@pytest.mark.parametrize("connect", [psycopg.connect, psycopg2.connect], ids=["psycopg", "psycopg2"])
+@pytest.mark.parametrize("own", ["keepalives=0", "tcp_user_timeout=0", "tcp_user_timeout=9000", "keepalives_idle=77", "keepalives_count=3"])
+def test_one_value_of_the_user_leaves_all_options_alone(producer_url: str, connect: Any, own: str) -> None:
+    connection = connect(producer_url, **dict([own.split("=")]))
+    before = tcp_options(connection)
+    with closing(Library(lambda: connection)) as library:
+        assert options_in_handler(library) == before
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has TCP_USER_TIMEOUT")
+def test_a_connection_goes_back_without_the_limit_for_unsent_data(library: Library) -> None:
+    async def handler(tx: Any, _: object) -> None:
+        sockets.append(await tx.run_sync(socket_of) if hasattr(tx, "run_sync") else socket_of(tx))
+
+    sockets = list[socket.socket]()
+    library.handle(library.inbox(), new_record(), handler)
+    with sockets[0] as tcp:
+        assert tcp.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == 0
 
 
 @only("asyncpg_function")

@@ -24,7 +24,7 @@ from .._statements import plain_sql
 from .database import ENDED, Checkout, Database
 from .deadline import Deadline
 from .handler import Handler, call_handler
-from .keepalive import notice_silence
+from .keepalive import noticing_silence
 
 HandleOutcome = Literal["handled", "duplicate", "ignored"]
 
@@ -154,13 +154,13 @@ class Delivery:
     async def _connection(self) -> AsyncGenerator[tuple[Checkout, Handling]]:
         self.stage, self.has_lost_connection = "connecting", False
         checkout = await self._database.check_out(self.deadline.seconds_left())
-        notice_silence(checkout.driver_connection)
         if self._starts_when_connected:
             self.deadline.restart()
         self.stage, handling = "recording", Handling(checkout.connection)
         token = being_handled.set(handling)  # From the start, because a handler may call a second inbox, which commits once too.
         try:
-            yield checkout, handling
+            with noticing_silence(checkout.driver_connection):
+                yield checkout, handling
         except BaseException as error:
             is_interrupted = not isinstance(error, Exception)  # A statement may still be running.
             self.has_lost_connection = is_interrupted or checkout.is_lost() or sqlstate_of(error).startswith(_STATES_OF_LOST_CONNECTION)
