@@ -18,6 +18,7 @@ import boto3
 import django.db
 import flask
 import pytest
+import sqlalchemy
 from botocore.exceptions import ClientError, EndpointConnectionError
 
 from outbox_client import Inbox, NotCommitted, OutboxError, ReceivedMessage, SetupError, ignore
@@ -25,7 +26,7 @@ from outbox_client import Inbox, NotCommitted, OutboxError, ReceivedMessage, Set
 from .. import servers
 from ..clients import wait
 from .conftest import Effects, only
-from .libraries import DISCONNECTS, LIBRARIES, Handler, Library, new_record
+from .libraries import DISCONNECTS, LIBRARIES, Handler, Library, SqlAlchemy, new_record
 from .scoped import InFlask
 from .workers import ConsumerQueue, wait_until
 
@@ -234,6 +235,36 @@ def test_a_connection_that_never_opens_is_an_outage(library: Library, new_queue:
         Inbox(connect, "billing").work(queue.url, lambda tx, _: tx.execute(DISCONNECTS), timeout=timedelta(seconds=2))
     release.set()
     assert queue.counts() == (1, 0)
+
+
+@only("sqlalchemy_psycopg")
+@pytest.mark.parametrize(("has_traffic", "seconds"), [(True, 5), (False, 600)], ids=["beside others", "alone"])
+def test_a_checkout_that_hangs_ends_the_worker(
+    library: SqlAlchemy, new_queue: NewQueue, monkeypatch: pytest.MonkeyPatch, has_traffic: bool, seconds: int
+) -> None:
+    def hang_once(*_: object) -> None:
+        if is_silent.is_set():
+            is_silent.clear()
+            release.wait(120)
+
+    def script() -> None:
+        wait_until(queue.is_empty)
+        is_silent.set()
+        queue.send("held")
+        for _ in range(300):
+            if release.wait(0.2):
+                break
+            if has_traffic:
+                queue.send("other")
+
+    monkeypatch.setattr("outbox_client._inbox.worker.supervisor._CHECKOUT_SECONDS", 3)
+    queue, is_silent, release = new_queue(), threading.Event(), threading.Event()
+    queue.send("first")
+    sqlalchemy.event.listen(library.engine, "checkout", hang_once)
+    with stop_after(script) as stop, ExitStack() as afterwards, pytest.raises(OutboxError, match="unavailable for longer"):
+        afterwards.callback(release.set)
+        library.inbox(keep=None).work(queue.url, lambda *_: None, timeout=timedelta(seconds=seconds), stop=stop)
+    assert queue.counts()[1] == 0
 
 
 @only("psycopg", "psycopg2", "asyncpg", "sqlalchemy_psycopg", "django")

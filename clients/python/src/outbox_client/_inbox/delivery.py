@@ -48,6 +48,7 @@ class Delivery:
         """With `starts_when_connected`, a wait for the pool takes none of the handler's time."""
         self.deadline = deadline
         self.stage: Literal["reading", "connecting", "recording", "handling"] = "reading"
+        self.connecting_since = 0.0
         self.message: ReceivedMessage | None = None
         self.has_lost_connection = False
         self.is_in_test = False
@@ -152,6 +153,7 @@ class Delivery:
 
     @asynccontextmanager
     async def _connection(self) -> AsyncGenerator[tuple[Checkout, Handling]]:
+        self.connecting_since = time.monotonic()
         self.stage, self.has_lost_connection = "connecting", False
         checkout = await self._database.check_out(self.deadline.seconds_left())
         if self._starts_when_connected:

@@ -35,6 +35,7 @@ Run = Callable[[Coroutine[Any, Any, Any]], Any]  # Runs the inbox's steps to the
 TICK_SECONDS = 0.1
 _GRACE_SECONDS = 2  # After the deadline, for Postgres' own timeouts and for a rollback
 _OUTAGE_GRACE_SECONDS = 5  # With a short timeout, a slow start must not look like an outage.
+_CHECKOUT_SECONDS = 35  # By default, a pool stops waiting for a free connection after 30.
 _MOST_YOUTH_SECONDS = 60
 _MOST_TRIES = 3  # For a handler that loses its connection, and for a request during a stop
 _MOST_TRIES_TO_DELETE = 20  # About 80 seconds
@@ -250,6 +251,12 @@ class Worker:
             self._well_at = now
         elif now > self._well_at + self._seconds + _OUTAGE_GRACE_SECONDS:
             self._lose_patience()
+        # A pool's own check of a silent connection hangs for minutes, even while other slots get on.
+        for delivery in (it.delivery for it in unfinished):
+            if delivery and delivery.stage == "connecting":
+                suspicious_since = max(delivery.connecting_since, min(self._well_at, delivery.connecting_since + self._seconds))
+                if now > suspicious_since + _CHECKOUT_SECONDS:
+                    self._lose_patience()
 
     def _lose_patience(self) -> None:
         self._has_lost_patience = True
