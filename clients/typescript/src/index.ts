@@ -3,8 +3,7 @@ export { type ReadOptions, type ReceivedMessage, readEvents, readMessage } from 
 export * from "./errors.js";
 export { BatchFailedError, type BatchResponse, type Counts } from "./inbox/batch.js";
 export { type Handler, type Handlers, ignore } from "./inbox/handlers.js";
-export { Inbox, type InboxOptions } from "./inbox/inbox.js";
-export type { WorkOptions } from "./inbox/worker/worker.js";
+export { Inbox, type InboxOptions, type WorkOptions } from "./inbox/inbox.js";
 export type { Message, MessageOf } from "./message.js";
 export { messageIdFor } from "./message-id.js";
 export { Outbox, type OutboxOptions } from "./outbox.js";

@@ -38,13 +38,17 @@ async function queueWith(t: TestContext, bodies: string[], { visibility = 600, f
     return [Number(Attributes?.ApproximateNumberOfMessages), Number(Attributes?.ApproximateNumberOfMessagesNotVisible)];
   }
   const calls: { name: string; input: { WaitTimeSeconds?: number; Entries?: { VisibilityTimeout: number }[] } }[] = [];
+  const deliveries: string[] = [];
   const client = {
     async send(command: object) {
       const call = { name: command.constructor.name.replace("Command", ""), input: Reflect.get(command, "input") };
       calls.push(call);
       call.input.WaitTimeSeconds &&= 1;
       const fault = faults[call.name]?.pop();
-      return fault instanceof Error ? Promise.reject(fault) : (fault ?? sqs.send(command as never));
+      if (fault instanceof Error) throw fault;
+      const reply: { Messages?: { Body: string }[] } = fault ?? Object(await sqs.send(command as never));
+      deliveries.push(...(reply.Messages ?? []).map(({ Body }) => Body));
+      return reply;
     },
   };
 
@@ -54,7 +58,7 @@ async function queueWith(t: TestContext, bodies: string[], { visibility = 600, f
     await Promise.all([inbox.work(QueueUrl, handlers, { sqs: client, signal: stop.signal, ...options }), script().finally(() => stop.abort())]);
   }
   const has = (...expected: number[]) => waitUntil(async () => `${await counts()}` === `${expected}`);
-  return { url: QueueUrl, send, counts, has, calls, client, work };
+  return { url: QueueUrl, send, counts, has, calls, deliveries, client, work };
 }
 
 const refusal = (httpStatusCode: number, name: string) => Object.assign(new Error("token s3cret"), { name, $metadata: { httpStatusCode } });
@@ -201,6 +205,16 @@ test("it retries failed requests and entries, and logs no text of theirs", async
   await queue.work(inbox, nothing, () => queue.has(0, 0));
   assert.equal(log.filter(({ message }) => message === "a request to SQS failed").length, 6);
   assert.doesNotMatch(JSON.stringify(log), /s3cret/);
+});
+
+test("an extension and a deletion outlast some seconds without SQS", async (t) => {
+  const { inbox } = await database.consumer(t, onPg);
+  const outage = () => range(4).map(() => refusal(503, "Unavailable"));
+  const queue = await queueWith(t, ["a"], { visibility: 20, faults: { ChangeMessageVisibilityBatch: outage(), DeleteMessageBatch: outage() } });
+  const count = (call: string) => queue.calls.filter(({ name }) => name === call).length;
+  const handler = () => waitUntil(() => count("ChangeMessageVisibilityBatch") >= 5);
+  await queue.work(inbox, handler, () => queue.has(0, 0));
+  assert.deepEqual([count("DeleteMessageBatch"), queue.deliveries], [5, ["a"]]);
 });
 
 test("a wrong setup rejects", async (t) => {

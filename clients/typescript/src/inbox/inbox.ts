@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import type { AwsClient } from "../aws-client.js";
 import { asObject } from "../consumer/json.js";
 import { type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
 import { unwrapRecord } from "../consumer/transport.js";
@@ -19,7 +20,7 @@ import { type Cause, describe, describeWithText, isFromAws } from "./failure.js"
 import { type Choose, chooser, type Handlers } from "./handlers.js";
 import { deliveriesOf, isRead, SUSPECT_DELIVERY, Subject } from "./subject.js";
 import { countDown, type TimeLeft, within } from "./time-limit.js";
-import { type Steps, type WorkOptions, work } from "./worker/worker.js";
+import { type Steps, work } from "./worker/worker.js";
 
 /** Lambda's context. Without one, there is no deadline. */
 type Context = { getRemainingTimeInMillis(): number } | undefined;
@@ -33,6 +34,19 @@ export interface InboxOptions<Options = never> extends ReadOptions {
   transaction?: Options | undefined;
   /** Gets each failure, for an error tracker. The log leaves out an error's text, because it may quote the payload. */
   onError?: ((error: unknown, record: object) => unknown) | undefined;
+}
+
+export interface WorkOptions {
+  /** The handlers that run at once. The default is 4. Give your pool at least as many connections. */
+  concurrency?: number | undefined;
+  /** If a handler or an outage lasts longer, the worker ends. The default is five minutes. */
+  timeoutMs?: number | undefined;
+  /** With `"continue"`, a FIFO queue may have a dead-letter queue, and a group then goes on without its failed message. */
+  onDead?: "hold" | "continue" | undefined;
+  /** Stops the worker, as SIGTERM does. */
+  signal?: AbortSignal | undefined;
+  /** Your own `SQSClient`. */
+  sqs?: AwsClient | undefined;
 }
 
 const OPTIONS: string[] = ["keepDays", "marginMs", "transaction", "onError", "bucket", "s3"] satisfies (keyof InboxOptions)[];
@@ -149,10 +163,11 @@ export class Inbox<Tx, Options = never, Received = unknown> {
   async work<Type extends PropertyKey>(queueUrl: string, handlers: Handlers<Tx, Received, Type>, options: WorkOptions = {}): Promise<void> {
     const choose = chooser(handlers as Handlers<Tx>);
     refuseUnknownOptions(options, ["concurrency", "timeoutMs", "onDead", "signal", "sqs"] satisfies (keyof WorkOptions)[]);
-    const { concurrency = 4 } = options;
+    const { concurrency = 4, onDead = "hold" } = options;
     if (!(Number.isInteger(concurrency) && concurrency >= 1)) throw new RangeError("concurrency must be 1 or more");
+    if (onDead !== "hold" && onDead !== "continue") throw new TypeError('onDead must be "hold" or "continue"');
     const hasOneConnection = (this.#outbox.adapter as Library<Tx>).traits?.onlyConnection;
-    const settings = { ...options, timeoutMs: timeoutIn(options), concurrency: hasOneConnection ? 1 : concurrency };
+    const settings = { ...options, onDead, timeoutMs: timeoutIn(options), concurrency: hasOneConnection ? 1 : concurrency };
 
     const steps: Steps = {
       probe: () => this.#probe(),

@@ -7,6 +7,8 @@ import { deadline, sleep, until } from "../../timer.js";
 import { causeOf, regionOf } from "../../waker.js";
 
 export const MOST_ENTRIES = 10;
+export const FEW_TRIES = 3;
+export const backoff = (failures: number) => Math.min(100 * 2 ** failures, 5000);
 /** A stop waits for the polls, because an abandoned one could still take messages. Docker waits 10 seconds. */
 const WAIT_SECONDS = 5;
 /** In the names of client errors that pass. */
@@ -16,6 +18,7 @@ export type SqsMessage = { ReceiptHandle: string };
 /** `visibility` is in seconds. */
 export type Entry = { record: SqsMessage; visibility: number };
 export type Queue = Awaited<ReturnType<typeof openQueue>>;
+type Action = "delete" | "hide";
 type Reply = { Attributes?: Record<string, string>; Messages?: SqsMessage[]; Failed?: { Id: string; Code: string }[] };
 
 /** A failed request goes to `onError`, and returns undefined. */
@@ -32,14 +35,13 @@ export async function openQueue(QueueUrl: string, given: AwsClient | undefined, 
     return until(abortSignal, request()).catch((error) => void onError(causeOf(error), isLasting(error)));
   }
 
-  /** Tries each entry three times. If a deletion is given up, the message comes again as a duplicate. */
-  async function apply(action: "delete" | "hide", entries: Entry[], tries = 3): Promise<void> {
+  /** Returns the entries that have failed. */
+  async function applyBatch<T extends Entry>(action: Action, entries: T[]): Promise<T[]> {
     const Entries = entries.map((it, place) => ({ Id: `${place}`, ReceiptHandle: it.record.ReceiptHandle, VisibilityTimeout: it.visibility }));
     const input = { QueueUrl, Entries };
     const reply = await send(action === "delete" ? new sdk.DeleteMessageBatchCommand(input) : new sdk.ChangeMessageVisibilityBatchCommand(input));
     if (reply?.Failed?.[0]) onError(reply.Failed[0].Code, false);
-    const failed = entries.filter((_, place) => !reply || reply.Failed?.some(({ Id }) => Id === `${place}`));
-    if (failed.length > 0 && tries > 1) await sleep(200).then(() => apply(action, failed, tries - 1));
+    return entries.filter((_, place) => !reply || reply.Failed?.some(({ Id }) => Id === `${place}`));
   }
 
   return {
@@ -49,9 +51,14 @@ export async function openQueue(QueueUrl: string, given: AwsClient | undefined, 
       const reply = await send(new sdk.ReceiveMessageCommand({ ...input, MessageSystemAttributeNames: ["All"] }));
       return reply && (reply.Messages ?? []);
     },
-    async apply(action: "delete" | "hide", entries: Entry[]): Promise<void> {
-      const batches = Map.groupBy(entries, (_, place) => Math.floor(place / MOST_ENTRIES));
-      await Promise.all(batches.values().map((batch) => apply(action, batch)));
+    /** Tries failed entries again with backoff, for as long as `mayRetry` says. */
+    async apply<T extends Entry>(action: Action, entries: T[], mayRetry = (tries: number, _: T) => tries < FEW_TRIES): Promise<void> {
+      for (let tries = 1, left = entries; left.length > 0; tries++) {
+        const batches = Map.groupBy(left, (_, place) => Math.floor(place / MOST_ENTRIES));
+        const failed = (await Promise.all(batches.values().map((batch) => applyBatch(action, batch)))).flat();
+        if (failed.some((it) => mayRetry(tries, it))) await sleep(backoff(tries));
+        left = failed.filter((it) => mayRetry(tries, it));
+      }
     },
   };
 }

@@ -1,25 +1,12 @@
 // Polls a queue and runs the inbox. docs/reference/inbox.md has the rules, and contributing/packages.md their reasons.
 
-import type { AwsClient } from "../../aws-client.js";
 import { OutboxError, SetupError } from "../../errors.js";
 import { sleep } from "../../timer.js";
 import { ANSWER_MS, type Setback, type Watch } from "../delivery.js";
+import type { WorkOptions } from "../inbox.js";
 import { deliveriesOf, SUSPECT_DELIVERY } from "../subject.js";
 import { countDown } from "../time-limit.js";
-import { type Entry, MOST_ENTRIES, openQueue, type Queue, type SqsMessage } from "./queue.js";
-
-export interface WorkOptions {
-  /** The handlers that run at once. The default is 4. Give your pool at least as many connections. */
-  concurrency?: number | undefined;
-  /** If a handler or an outage lasts longer, the worker ends. The default is five minutes. */
-  timeoutMs?: number | undefined;
-  /** With `"continue"`, a FIFO queue may have a dead-letter queue, and a group then goes on without its failed message. */
-  onDead?: "hold" | "continue" | undefined;
-  /** Stops the worker, as SIGTERM does. */
-  signal?: AbortSignal | undefined;
-  /** Your own `SQSClient`. */
-  sqs?: AwsClient | undefined;
-}
+import { backoff, type Entry, FEW_TRIES, MOST_ENTRIES, openQueue, type Queue, type SqsMessage } from "./queue.js";
 
 /** What the worker needs from its inbox, which logs each failure itself. Both calls reject if no wait would help. */
 export interface Steps {
@@ -36,7 +23,7 @@ const TICK_MS = 100;
 /** With a short timeout, a slow start must not look like an outage. */
 const OUTAGE_GRACE_MS = 5000;
 const MOST_YOUTH_SECONDS = 60;
-const MOST_LOST_CONNECTIONS = 3;
+const MOST_TRIES_TO_DELETE = 20; // About 80 seconds. After that, the message comes again as a duplicate.
 const HUNG = "a handler was still running at its timeout: let this error end the process";
 const OUTAGE = "the database or SQS has been unavailable for too long: let this error end the process";
 const REORDERS =
@@ -45,12 +32,10 @@ const REORDERS =
   'If a group may go on without its failed message, pass onDead: "continue"';
 
 const now = () => performance.now();
-const backoff = (failures: number) => Math.min(TICK_MS * 2 ** failures, 5000);
 const spread = (seconds: number, place: number) => seconds + (place % MOST_ENTRIES) * Math.min(Math.max(Math.floor(seconds / MOST_ENTRIES), 1), 60);
 
 export async function work(url: string, steps: Steps, options: WorkOptions & { concurrency: number; timeoutMs: number }): Promise<void> {
-  const { concurrency, timeoutMs, onDead = "hold" } = options;
-  if (onDead !== "hold" && onDead !== "continue") throw new TypeError('onDead must be "hold" or "continue"');
+  const { concurrency, timeoutMs, onDead } = options;
   const ending = new AbortController();
   const signal = AbortSignal.any([ending.signal, ...(options.signal ? [options.signal] : [])]);
   const failures: unknown[] = [];
@@ -134,7 +119,7 @@ class Worker {
 
   /** Starts whatever is due. It runs at each tick, and after each task. */
   #advance(): void {
-    const { concurrency, visibility, timeoutMs } = this.settings;
+    const { concurrency, timeoutMs } = this.settings;
     const isStopping = this.stopping.aborted;
     if (!isStopping) for (const held of this.#waiting.splice(0, concurrency - this.#running.size)) this.#start(this.#handle(held));
     const unfinished = [...this.#running, ...this.#waiting];
@@ -144,16 +129,21 @@ class Worker {
 
     if (this.#done.length >= MOST_ENTRIES || now() >= this.#deleteAt || (isStopping && this.#done.length > 0)) {
       this.#deleteAt = Infinity;
-      this.#start(this.queue.apply("delete", this.#done.splice(0)));
+      this.#start(this.queue.apply("delete", this.#done.splice(0), (tries) => tries < (this.stopping.aborted ? FEW_TRIES : MOST_TRIES_TO_DELETE)));
     }
     const expiring = unfinished.filter((it) => it.extendAt <= now());
-    for (const held of expiring) held.extendAt = now() + visibility * 500;
-    if (expiring.length > 0) this.#start(this.queue.apply("hide", expiring));
+    if (expiring.length > 0) this.#start(this.#extend(expiring));
 
     if (!this.stopping.aborted) this.#pollIfRoom(unfinished);
     // An open poll would receive them again.
     const returned = isStopping && this.#requested === 0 ? this.#waiting.splice(0) : [];
     if (returned.length > 0) this.#start(this.queue.apply("hide", returned.map(({ record }) => ({ record, visibility: 0 }))));
+  }
+
+  #extend(expiring: Held[]): Promise<void> {
+    const nextAt = now() + this.settings.visibility * 500;
+    for (const held of expiring) held.extendAt = nextAt;
+    return this.queue.apply("hide", expiring, (_, held) => now() < nextAt && (this.#running.has(held) || this.#waiting.includes(held)));
   }
 
   /** Receives ahead only about a second's work, so that slow handlers leave the backlog to other workers. */
@@ -204,7 +194,7 @@ class Worker {
         const outcome = await this.steps.handle(held.record, { timeoutMs, isRetry: tries > 0, onHandler: () => (held.isInHandler = true) });
         if (held.isInHandler) this.#wellAt = now();
         // A restart looks the same as a message that kills its connection each time.
-        held.isStalled = outcome === "outage" || outcome === "silence" || (outcome === "lost" && ++lost < MOST_LOST_CONNECTIONS);
+        held.isStalled = outcome === "outage" || outcome === "silence" || (outcome === "lost" && ++lost < FEW_TRIES);
         held.isInHandler = false;
         // The package can't remove a silent connection from the pool, so only a new process gets a whole pool again.
         if (outcome === "silence" && now() - this.#wellAt > ANSWER_MS - 1000) this.fail(new OutboxError(OUTAGE));
