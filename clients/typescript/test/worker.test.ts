@@ -33,6 +33,11 @@ async function queueWith(t: TestContext, bodies: string[], { visibility = 600, f
   }
   for (const body of bodies) await send(body);
 
+  async function addDeadLetterQueue(maxReceiveCount: number) {
+    const { Attributes } = await sqs.getQueueAttributes({ QueueUrl: (await createQueue(t)).url, AttributeNames: ["QueueArn"] });
+    const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: Attributes?.QueueArn, maxReceiveCount });
+    await sqs.setQueueAttributes({ QueueUrl, Attributes: { RedrivePolicy } });
+  }
   async function counts() {
     const { Attributes } = await sqs.getQueueAttributes({ QueueUrl, AttributeNames: ["All"] });
     return [Number(Attributes?.ApproximateNumberOfMessages), Number(Attributes?.ApproximateNumberOfMessagesNotVisible)];
@@ -46,7 +51,7 @@ async function queueWith(t: TestContext, bodies: string[], { visibility = 600, f
       call.input.WaitTimeSeconds &&= 1;
       const fault = faults[call.name]?.pop();
       if (fault instanceof Error) throw fault;
-      const reply: { Messages?: { Body: string }[] } = fault ?? Object(await sqs.send(command as never));
+      const reply: { Messages?: { Body: string; Attributes: object }[] } = fault ?? Object(await sqs.send(command as never));
       deliveries.push(...(reply.Messages ?? []).map(({ Body }) => Body));
       return reply;
     },
@@ -58,7 +63,7 @@ async function queueWith(t: TestContext, bodies: string[], { visibility = 600, f
     await Promise.all([inbox.work(QueueUrl, handlers, { sqs: client, signal: stop.signal, ...options }), script().finally(() => stop.abort())]);
   }
   const has = (...expected: number[]) => waitUntil(async () => `${await counts()}` === `${expected}`);
-  return { url: QueueUrl, send, counts, has, calls, deliveries, client, work };
+  return { url: QueueUrl, send, addDeadLetterQueue, counts, has, calls, deliveries, client, work };
 }
 
 const refusal = (httpStatusCode: number, name: string) => Object.assign(new Error("token s3cret"), { name, $metadata: { httpStatusCode } });
@@ -171,6 +176,35 @@ test("redelivered messages get different visibilities before they run", async (t
   });
   assert.deepEqual(seen.at(-1), [110, 120]);
 });
+
+for (const [count, expected] of [
+  [3, ["000", "001", "002"]],
+  [4, ["002", "001", "000"]],
+] as const) {
+  test(`after a fresh message, a new worker still runs each delivery number ${count} alone`, async (t) => {
+    const { inbox } = await database.consumer(t, onPg, { poolSize: 4 });
+    const queue = await queueWith(t, ["fresh", ...range(3)]);
+    await queue.addDeadLetterQueue(5);
+    const client = {
+      async send(command: object) {
+        const reply = await queue.client.send(command);
+        for (const it of reply.Messages ?? []) if (it.Body !== "fresh") Object.assign(it.Attributes, { ApproximateReceiveCount: `${count}` });
+        return reply;
+      },
+    };
+    const steps: string[] = [];
+    const handler: Handlers<unknown> = async (_, message) => {
+      steps.push(message.text());
+      await waitUntil(() => queue.deliveries.length === 4).then(() => sleep(200));
+      steps.push(message.text());
+    };
+    await queue.work(inbox, handler, () => queue.has(0, 0), { sqs: client });
+    assert.deepEqual(
+      steps,
+      ["fresh", ...expected].flatMap((it) => [it, it]),
+    );
+  });
+}
 
 test("a stop returns the messages that wait, and a single connection handles one at a time", async (t) => {
   await database.reset();

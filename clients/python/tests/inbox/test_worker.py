@@ -137,6 +137,30 @@ def test_messages_that_run_or_wait_stay_invisible_and_get_their_whole_timeout(li
     assert (len(started), queue.dead_bodies()) == (3, [])
 
 
+@only("psycopg_function")
+@pytest.mark.parametrize(("count", "expected"), [(3, "ffaabbcc"), (4, "ffccbbaa")])
+def test_after_a_fresh_message_a_new_worker_still_runs_each_suspect_alone(
+    library: Library, new_queue: NewQueue, sqs: Any, count: int, expected: str
+) -> None:
+    class Redelivering(Watched):
+        def receive_message(self, **request: Any) -> Any:
+            reply = sqs.receive_message(**request)
+            for record in reply.get("Messages", []):
+                record["Attributes"]["ApproximateReceiveCount"] = "1" if record["Body"] == "f" else str(count)
+            return reply
+
+    async def handler(_: object, message: ReceivedMessage) -> None:
+        steps.append(message.text())
+        wait_until(lambda: queue.counts()[0] == 0)
+        time.sleep(0.2)
+        steps.append(message.text())
+
+    queue, steps = new_queue(), list[str]()
+    queue.send(*"fabc")
+    work_until(queue.is_empty, library, queue, handler, sqs=Redelivering(sqs))
+    assert "".join(steps) == expected
+
+
 @only(*BOTH_KINDS)
 def test_a_bad_message_takes_none_of_its_fifo_group_to_the_dead_letter_queue(library: Library, new_queue: NewQueue, owner: Any) -> None:
     queue = new_queue(visibility=2, is_fifo=True, deliveries=2)

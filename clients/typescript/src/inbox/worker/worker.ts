@@ -17,7 +17,7 @@ export interface Steps {
 }
 
 /** A received message, until the worker has no more to do for it. */
-type Held = Entry & { isRedelivered: boolean; extendAt: number; isInHandler?: boolean; isStalled?: boolean };
+type Held = Entry & { deliveries: number; extendAt: number; isInHandler?: boolean; isStalled?: boolean };
 
 const TICK_MS = 100;
 /** With a short timeout, a slow start must not look like an outage. */
@@ -112,6 +112,13 @@ class Worker {
     return now() < this.#startedAt + this.#youthSeconds * 1000;
   }
 
+  #mustRunAlone = (held: Held) => this.#isYoung && held.deliveries >= SUSPECT_DELIVERY;
+
+  #mayStart(next: Held | undefined): boolean {
+    if (!next || this.stopping.aborted || this.#running.size >= this.settings.concurrency) return false;
+    return this.#running.size === 0 || ![next, ...this.#running].some(this.#mustRunAlone);
+  }
+
   #start(task: Promise<unknown>): void {
     const ended: Promise<unknown> = task.catch(this.fail).then(() => this.#tasks.delete(ended) && this.#advance());
     this.#tasks.add(ended);
@@ -119,13 +126,12 @@ class Worker {
 
   /** Starts whatever is due. It runs at each tick, and after each task. */
   #advance(): void {
-    const { concurrency, timeoutMs } = this.settings;
     const isStopping = this.stopping.aborted;
-    if (!isStopping) for (const held of this.#waiting.splice(0, concurrency - this.#running.size)) this.#start(this.#handle(held));
+    while (this.#mayStart(this.#waiting[0])) this.#start(this.#handle(this.#waiting.shift() as Held));
     const unfinished = [...this.#running, ...this.#waiting];
     // Messages that wait for the pool meet no outage while another handler runs.
     if (unfinished.length === 0 ? this.#failedPolls === 0 : unfinished.some((it) => it.isInHandler)) this.#wellAt = now();
-    if (!isStopping && now() > this.#wellAt + timeoutMs + OUTAGE_GRACE_MS) this.fail(new OutboxError(OUTAGE));
+    if (!isStopping && now() > this.#wellAt + this.settings.timeoutMs + OUTAGE_GRACE_MS) this.fail(new OutboxError(OUTAGE));
 
     if (this.#done.length >= MOST_ENTRIES || now() >= this.#deleteAt || (isStopping && this.#done.length > 0)) {
       this.#deleteAt = Infinity;
@@ -149,7 +155,7 @@ class Worker {
   /** Receives ahead only about a second's work, so that slow handlers leave the backlog to other workers. */
   #pollIfRoom(unfinished: Held[]): void {
     const { concurrency, batchSize } = this.settings;
-    if (unfinished.some((it) => it.isStalled && !it.isInHandler)) return;
+    if (unfinished.some((it) => (it.isStalled && !it.isInHandler) || this.#mustRunAlone(it))) return;
     this.#finishedAt = this.#finishedAt.filter((at, place, all) => at > now() - 1000 && all.length - place <= (batchSize - 1) * concurrency);
     const isCareful = this.#isYoung && !this.#hasSeenFirstDelivery;
     const ahead = isCareful ? 0 : this.#finishedAt.length;
@@ -172,14 +178,16 @@ class Worker {
   async #take(records: SqsMessage[]): Promise<void> {
     const { visibility, hasDeadLetterQueue } = this.settings;
     const [toRun, toHide]: [Held[], Entry[]] = [[], []];
-    let redelivered = [...this.#running, ...this.#waiting].filter((it) => it.isRedelivered).length;
+    let redelivered = [...this.#running, ...this.#waiting].filter((it) => it.deliveries > 1).length;
     for (const record of records) {
       const count = deliveriesOf(record) ?? 1;
       this.#hasSeenFirstDelivery ||= count === 1;
       const mustWait = count >= SUSPECT_DELIVERY && this.#isYoung && !hasDeadLetterQueue;
       const seconds = mustWait ? spread(this.#youthSeconds, Math.floor(Math.random() * MOST_ENTRIES)) : spread(visibility, count > 1 ? redelivered++ : 0);
       if (seconds !== visibility) toHide.push({ record, visibility: seconds });
-      if (!mustWait) toRun.push({ record, visibility: seconds, isRedelivered: count > 1, extendAt: now() + visibility * 500 });
+      // Those behind the killer die untried. So at their next delivery, they go first.
+      const place = count >= SUSPECT_DELIVERY && count % 2 === 0 ? 0 : toRun.length;
+      if (!mustWait) toRun.splice(place, 0, { record, visibility: seconds, deliveries: count, extendAt: now() + visibility * 500 });
     }
     await this.queue.apply("hide", toHide); // First, because a handler may end the process at once.
     this.#waiting.push(...toRun);
@@ -205,7 +213,7 @@ class Worker {
         this.#finishedAt.push(now());
         if (outcome !== "done") return;
         // A standard queue's deletion waits for others, to fill a batch, unless a crash could cost the message yet another delivery.
-        this.#deleteAt = Math.min(this.#deleteAt, now() + (batchSize > 1 && !held.isRedelivered ? Math.min(visibility * 250, 1000) : 0));
+        this.#deleteAt = Math.min(this.#deleteAt, now() + (batchSize > 1 && held.deliveries === 1 ? Math.min(visibility * 250, 1000) : 0));
         return void this.#done.push(held);
       }
       this.#waiting.push(held);

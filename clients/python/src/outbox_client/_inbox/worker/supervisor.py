@@ -55,7 +55,7 @@ class _Held:
     record: dict[str, Any]
     due: float  # When its action is sent
     visibility: int  # The seconds that its action sets
-    is_redelivered: bool
+    n_deliveries: int
     action: Action = "extend"  # While it waits or runs
     is_in_request: bool = False
     n_failed_requests: int = 0
@@ -63,6 +63,10 @@ class _Held:
     delivery: Delivery | None = None
     is_stalled: bool = False  # It has met an outage, and will be tried again.
     n_lost_connections: int = 0
+
+    @property
+    def is_redelivered(self) -> bool:
+        return self.n_deliveries > 1
 
     def release(self, after_seconds: int) -> None:
         self.action, self.visibility, self.due, self.n_failed_requests = "release", after_seconds, 0, 0
@@ -86,6 +90,7 @@ class Worker:
         router.refuse_async_handlers(consumer.database)
         self._router, self._queue = router, Queue(url, sqs, concurrency, on_dead)
         self._reports: deque[Callable[[], object]] = deque()
+        self._arrived: deque[_Held] = deque()  # The slots may not start these yet.
         self._waiting: SimpleQueue[_Held | None] = SimpleQueue()
         self._held: list[_Held] = []
         self._finished_at: deque[float] = deque(maxlen=(self._queue.batch_size - 1) * concurrency)
@@ -111,6 +116,7 @@ class Worker:
                     self._reports.popleft()()
                 self._give_up_hung_handlers()
                 self._give_up_in_outage()
+                self._pass_to_slots()
                 self._poll()
                 self._send_due_actions()
         finally:
@@ -269,7 +275,7 @@ class Worker:
         """Receives ahead only about a second's work, so that slow handlers leave the backlog to other workers."""
         now, unfinished = time.monotonic(), self._unfinished()
         is_down = any(it.is_stalled and not _is_in_handler(it) for it in unfinished)
-        if not self._slots or is_down or self._is_stopping() or now < self._poll_at:
+        if not self._slots or is_down or self._is_stopping() or now < self._poll_at or any(map(self._must_run_alone, unfinished)):
             return
         if now < self._young_until and not self._has_seen_first_delivery:
             ahead, room = 0, 1 - len(self._held)
@@ -286,21 +292,31 @@ class Worker:
         records = self._result_of(reply)
         self._has_backlog, self._n_failed_polls = bool(records), self._n_failed_polls + 1 if records is None else 0
         self._poll_at = time.monotonic() + _backoff(self._n_failed_polls)
-        to_run = [held for held in map(self._hold, records or ()) if held.action == "extend"]
-
-        def start(_: object = None) -> None:
-            for held in to_run:
-                self._waiting.put(held)
-
+        to_run = list[_Held]()
+        for held in map(self._hold, records or ()):
+            if held.action == "extend":  # Those behind the killer die untried. So at their next delivery, they go first.
+                goes_first = held.n_deliveries >= SUSPECT_DELIVERY and held.n_deliveries % 2 == 0
+                to_run.insert(0 if goes_first else len(to_run), held)
+        self._arrived += to_run
         if spread := [it for it in to_run if it.visibility != self._queue.visibility]:
-            self._send("extend", spread).add_done_callback(start)  # First, because a handler may end the process at once.
-        else:
-            start()
+            self._send("extend", spread)
+
+    def _must_run_alone(self, held: _Held) -> bool:
+        return held.n_deliveries >= SUSPECT_DELIVERY and time.monotonic() < self._young_until
+
+    def _pass_to_slots(self) -> None:
+        """A new visibility is set first, because a handler may end the process at once."""
+        if not self._arrived or any(it.is_in_request for it in self._arrived):
+            return
+        passed = list(set(self._unfinished()).difference(self._arrived))
+        while self._arrived and not (passed and any(map(self._must_run_alone, [self._arrived[0], *passed]))):
+            passed.append(self._arrived.popleft())
+            self._waiting.put(passed[-1])
 
     def _hold(self, record: dict[str, Any]) -> _Held:
         """If the process dies, its redelivered messages come back apart. So the one that kills it has other neighbours each time."""
         now, count = time.monotonic(), n_deliveries(record) or 1
-        held = _Held(record, now + self._queue.visibility / 2, self._queue.visibility, is_redelivered=count > 1)
+        held = _Held(record, now + self._queue.visibility / 2, self._queue.visibility, count)
         self._has_seen_first_delivery |= count == 1
         if count >= SUSPECT_DELIVERY and now < self._young_until and not self._queue.has_dead_letter_queue:
             held.release(_spread(self._youth_seconds(), SystemRandom().randrange(MOST_ENTRIES)))
@@ -309,11 +325,19 @@ class Worker:
         self._held.append(held)
         return held
 
+    def _take_back_waiting(self) -> list[_Held]:
+        taken = []
+        with suppress(Empty):
+            while held := self._waiting.get_nowait():
+                taken.append(held)
+        taken += self._arrived
+        self._arrived.clear()
+        return taken
+
     def _send_due_actions(self) -> None:
         if self._is_stopping() and not self._n_requested:  # Its own poll would receive them again.
-            with suppress(Empty):
-                while held := self._waiting.get_nowait():
-                    held.release(0)
+            for held in self._take_back_waiting():
+                held.release(0)
             for held in self._unfinished() if self._has_lost_patience else ():
                 if getattr(held.delivery, "stage", None) in ("connecting", "recording"):  # Its slot may never return.
                     held.release(0)
@@ -325,11 +349,11 @@ class Worker:
                 if batch[0].due <= now or (may_go_early and not any(it.n_failed_requests for it in batch)):
                     self._send(action, batch)
 
-    def _send(self, action: Action, batch: list[_Held]) -> futures.Future[dict[int, str]]:
+    def _send(self, action: Action, batch: list[_Held]) -> None:
         for held in batch:
             held.is_in_request = True
         request = partial(self._queue.apply, action, [(it.record, it.visibility) for it in batch])
-        return self._start(request, partial(self._note, action, batch))
+        self._start(request, partial(self._note, action, batch))
 
     def _note(self, action: Action, batch: list[_Held], reply: futures.Future[dict[int, str]]) -> None:
         """If a deletion is given up, the message comes again as a duplicate."""
