@@ -155,6 +155,17 @@ test("a message that waits for the pool stays invisible, and gets its whole time
   assert.deepEqual([started, log.filter((line) => line.message === "message failed")], [3, []]);
 });
 
+test("messages that wait behind a slow handler go back to the queue", async (t) => {
+  const { inbox } = await database.consumer(t, onPg);
+  const queue = await queueWith(t, range(40), { visibility: 8 });
+  const { promise: gate, resolve: open } = Promise.withResolvers<void>();
+  let started = 0;
+  const handler = async () => (++started < queue.deliveries.length ? gate : undefined);
+  const script = () => waitUntil(async () => started < queue.deliveries.length && `${await queue.counts()}` === `${40 - started},1`);
+  await queue.work(inbox, handler, () => script().finally(open), { concurrency: 1 });
+  assert(queue.calls.some(({ input }) => input.Entries?.[0]?.VisibilityTimeout === 0));
+});
+
 test("redelivered messages get different visibilities before they run", async (t) => {
   const { inbox } = await database.consumer(t, onPg, { poolSize: 4 });
   const queue = await queueWith(t, ["first", ...range(3)], { visibility: 100 });

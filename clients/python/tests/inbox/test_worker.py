@@ -138,6 +138,28 @@ def test_messages_that_run_or_wait_stay_invisible_and_get_their_whole_timeout(li
 
 
 @only("psycopg_function")
+def test_messages_that_wait_behind_a_slow_handler_go_back_to_the_queue(library: Library, new_queue: NewQueue, sqs: Any) -> None:
+    class Counting(Watched):
+        def receive_message(self, **request: Any) -> Any:
+            reply = sqs.receive_message(**request)
+            received.extend(reply.get("Messages", []))
+            return reply
+
+    async def handler(*_: object) -> None:
+        started.append(None)
+        if len(started) < len(received) and not stop.is_set():
+            wait_until(lambda: queue.counts() == (40 - len(started), 1))
+            stop.set()
+
+    queue, received, started, stop = new_queue(visibility=8), list[Any](), list[None](), threading.Event()
+    queue.send(*"a" * 40)
+    with ThreadPoolExecutor(1) as thread, ExitStack() as afterwards:
+        afterwards.callback(stop.set)
+        thread.submit(library.inbox().work, queue.url, library.native(handler), concurrency=1, sqs=Counting(sqs), stop=stop).result(50)
+    assert len(received) > len(started)
+
+
+@only("psycopg_function")
 @pytest.mark.parametrize(("count", "expected"), [(3, "ffaabbcc"), (4, "ffccbbaa")])
 def test_after_a_fresh_message_a_new_worker_still_runs_each_suspect_alone(
     library: Library, new_queue: NewQueue, sqs: Any, count: int, expected: str

@@ -18,7 +18,6 @@ export type SqsMessage = { ReceiptHandle: string };
 /** `visibility` is in seconds. */
 export type Entry = { record: SqsMessage; visibility: number };
 export type Queue = Awaited<ReturnType<typeof openQueue>>;
-type Action = "delete" | "hide";
 type Reply = { Attributes?: Record<string, string>; Messages?: SqsMessage[]; Failed?: { Id: string; Code: string }[] };
 
 /** A failed request goes to `onError`, and returns undefined. */
@@ -36,7 +35,7 @@ export async function openQueue(QueueUrl: string, given: AwsClient | undefined, 
   }
 
   /** Returns the entries that have failed. */
-  async function applyBatch<T extends Entry>(action: Action, entries: T[]): Promise<T[]> {
+  async function applyBatch<T extends Entry>(action: "delete" | "hide", entries: T[]): Promise<T[]> {
     const Entries = entries.map((it, place) => ({ Id: `${place}`, ReceiptHandle: it.record.ReceiptHandle, VisibilityTimeout: it.visibility }));
     const input = { QueueUrl, Entries };
     const reply = await send(action === "delete" ? new sdk.DeleteMessageBatchCommand(input) : new sdk.ChangeMessageVisibilityBatchCommand(input));
@@ -52,7 +51,7 @@ export async function openQueue(QueueUrl: string, given: AwsClient | undefined, 
       return reply && (reply.Messages ?? []);
     },
     /** Tries failed entries again with backoff, for as long as `mayRetry` says. */
-    async apply<T extends Entry>(action: Action, entries: T[], mayRetry = (tries: number, _: T) => tries < FEW_TRIES): Promise<void> {
+    async apply<T extends Entry>(action: "delete" | "hide", entries: T[], mayRetry = (tries: number, _: T) => tries < FEW_TRIES): Promise<void> {
       for (let tries = 1, left = entries; left.length > 0; tries++) {
         const batches = Map.groupBy(left, (_, place) => Math.floor(place / MOST_ENTRIES));
         const failed = (await Promise.all(batches.values().map((batch) => applyBatch(action, batch)))).flat();

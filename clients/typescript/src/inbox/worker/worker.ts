@@ -22,7 +22,6 @@ type Held = Entry & { deliveries: number; extendAt: number; isInHandler?: boolea
 const TICK_MS = 100;
 /** With a short timeout, a slow start must not look like an outage. */
 const OUTAGE_GRACE_MS = 5000;
-const MOST_YOUTH_SECONDS = 60;
 const MOST_TRIES_TO_DELETE = 20; // About 80 seconds. After that, the message comes again as a duplicate.
 const HUNG = "a handler was still running at its timeout: let this error end the process";
 const OUTAGE = "the database or SQS has been unavailable for too long: let this error end the process";
@@ -32,6 +31,8 @@ const REORDERS =
   'If a group may go on without its failed message, pass onDead: "continue"';
 
 const now = () => performance.now();
+/** For this many seconds, a new worker expects the message that may have killed the last one. */
+const youthOf = (visibility: number) => Math.min(visibility, 60);
 const spread = (seconds: number, place: number) => seconds + (place % MOST_ENTRIES) * Math.min(Math.max(Math.floor(seconds / MOST_ENTRIES), 1), 60);
 
 export async function work(url: string, steps: Steps, options: WorkOptions & { concurrency: number; timeoutMs: number }): Promise<void> {
@@ -51,11 +52,12 @@ export async function work(url: string, steps: Steps, options: WorkOptions & { c
     const patience = countDown(timeoutMs + OUTAGE_GRACE_MS);
     for (let tries = 0; !signal.aborted; await sleep(backoff(++tries), signal)) {
       const attributes = await queue.attributes();
-      const [isFifo, hasDeadLetterQueue] = [url.includes(".fifo"), Boolean(attributes?.RedrivePolicy)];
-      if (isFifo && hasDeadLetterQueue && onDead === "hold") throw new SetupError(REORDERS);
+      const [isFifo, policy] = [url.includes(".fifo"), attributes?.RedrivePolicy];
+      const mostDeliveries = policy ? Number(JSON.parse(policy).maxReceiveCount ?? 10) : Infinity; // Ten is SQS's default.
+      if (isFifo && policy && onDead === "hold") throw new SetupError(REORDERS);
       const visibility = Math.max(Number(attributes?.VisibilityTimeout), 2); // An extension needs some time.
       // With one message from each poll, SQS itself keeps a group in order.
-      if (attributes && (await steps.probe())) return { concurrency, timeoutMs, visibility, hasDeadLetterQueue, batchSize: isFifo ? 1 : MOST_ENTRIES };
+      if (attributes && (await steps.probe())) return { concurrency, timeoutMs, visibility, mostDeliveries, batchSize: isFifo ? 1 : MOST_ENTRIES };
       if (patience() <= 0) throw new OutboxError(OUTAGE);
     }
     return undefined;
@@ -71,11 +73,11 @@ export async function work(url: string, steps: Steps, options: WorkOptions & { c
   if (failures.length > 0) throw failures[0];
 }
 
-type Settings = { concurrency: number; timeoutMs: number; visibility: number; hasDeadLetterQueue: boolean; batchSize: number };
+type Settings = { concurrency: number; timeoutMs: number; visibility: number; mostDeliveries: number; batchSize: number };
 
 /** A message goes from `waiting` to `running`, and then to `done`, unless it fails or is returned. */
 class Worker {
-  readonly #waiting: Held[] = [];
+  #waiting: Held[] = [];
   readonly #running = new Set<Held>();
   readonly #done: Held[] = [];
   readonly #tasks = new Set<Promise<unknown>>();
@@ -103,13 +105,8 @@ class Worker {
     for (this.#advance(); !this.stopping.aborted || this.#tasks.size > 0; this.#advance()) await sleep(TICK_MS);
   }
 
-  /** For this long, a new worker expects the message that may have killed the last one. */
-  get #youthSeconds(): number {
-    return Math.min(this.settings.visibility, MOST_YOUTH_SECONDS);
-  }
-
   get #isYoung(): boolean {
-    return now() < this.#startedAt + this.#youthSeconds * 1000;
+    return now() < this.#startedAt + youthOf(this.settings.visibility) * 1000;
   }
 
   #mustRunAlone = (held: Held) => this.#isYoung && held.deliveries >= SUSPECT_DELIVERY;
@@ -137,12 +134,19 @@ class Worker {
       this.#deleteAt = Infinity;
       this.#start(this.queue.apply("delete", this.#done.splice(0), (tries) => tries < (this.stopping.aborted ? FEW_TRIES : MOST_TRIES_TO_DELETE)));
     }
-    const expiring = unfinished.filter((it) => it.extendAt <= now());
+    // Slow handlers after quick ones leave messages waiting. Another worker may take them, if they have deliveries to spare.
+    const mayReturn = this.settings.mostDeliveries > 2 && [...this.#running].some((it) => it.isInHandler);
+    this.#return((it) => mayReturn && it.deliveries === 1 && it.extendAt <= now());
+    const expiring = [...this.#running, ...this.#waiting].filter((it) => it.extendAt <= now());
     if (expiring.length > 0) this.#start(this.#extend(expiring));
 
     if (!this.stopping.aborted) this.#pollIfRoom(unfinished);
-    // An open poll would receive them again.
-    const returned = isStopping && this.#requested === 0 ? this.#waiting.splice(0) : [];
+    this.#return(() => isStopping && this.#requested === 0); // An open poll would receive them again.
+  }
+
+  #return(isDue: (held: Held) => boolean): void {
+    const { returned = [], kept = [] } = Object.groupBy(this.#waiting, (it) => (isDue(it) ? "returned" : "kept"));
+    this.#waiting = kept;
     if (returned.length > 0) this.#start(this.queue.apply("hide", returned.map(({ record }) => ({ record, visibility: 0 }))));
   }
 
@@ -176,14 +180,14 @@ class Worker {
 
   /** If the process dies, its redelivered messages come back apart. So the one that kills it has other neighbours each time. */
   async #take(records: SqsMessage[]): Promise<void> {
-    const { visibility, hasDeadLetterQueue } = this.settings;
+    const { visibility, mostDeliveries } = this.settings;
     const [toRun, toHide]: [Held[], Entry[]] = [[], []];
     let redelivered = [...this.#running, ...this.#waiting].filter((it) => it.deliveries > 1).length;
     for (const record of records) {
       const count = deliveriesOf(record) ?? 1;
       this.#hasSeenFirstDelivery ||= count === 1;
-      const mustWait = count >= SUSPECT_DELIVERY && this.#isYoung && !hasDeadLetterQueue;
-      const seconds = mustWait ? spread(this.#youthSeconds, Math.floor(Math.random() * MOST_ENTRIES)) : spread(visibility, count > 1 ? redelivered++ : 0);
+      const mustWait = count >= SUSPECT_DELIVERY && this.#isYoung && mostDeliveries === Infinity;
+      const seconds = mustWait ? spread(youthOf(visibility), Math.floor(Math.random() * MOST_ENTRIES)) : spread(visibility, count > 1 ? redelivered++ : 0);
       if (seconds !== visibility) toHide.push({ record, visibility: seconds });
       // Those behind the killer die untried. So at their next delivery, they go first.
       const place = count >= SUSPECT_DELIVERY && count % 2 === 0 ? 0 : toRun.length;

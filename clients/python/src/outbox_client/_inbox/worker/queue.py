@@ -1,5 +1,6 @@
 """The worker's requests to SQS."""
 
+import json
 from collections.abc import Sequence
 from typing import Any, Literal
 
@@ -22,7 +23,7 @@ _REORDERS = (
 
 class Queue:
     visibility: int  # In seconds
-    has_dead_letter_queue: bool
+    most_deliveries: int | None  # None without a dead-letter queue
 
     def __init__(self, url: str, sqs: Any, concurrency: int, on_dead: OnDead) -> None:
         if on_dead not in ("hold", "continue"):
@@ -35,8 +36,9 @@ class Queue:
     def read_settings(self) -> None:
         attributes = self._sqs.get_queue_attributes(QueueUrl=self._url, AttributeNames=["All"])["Attributes"]
         self.visibility = max(int(attributes["VisibilityTimeout"]), _LEAST_VISIBILITY)
-        self.has_dead_letter_queue = bool(attributes.get("RedrivePolicy"))
-        if self._must_hold_groups and self.has_dead_letter_queue:
+        policy = attributes.get("RedrivePolicy")
+        self.most_deliveries = int(json.loads(policy).get("maxReceiveCount", 10)) if policy else None  # SQS's default
+        if self._must_hold_groups and policy:
             raise SetupError(_REORDERS)
 
     def receive(self, most: int) -> list[dict[str, Any]]:

@@ -116,6 +116,7 @@ class Worker:
                     self._reports.popleft()()
                 self._give_up_hung_handlers()
                 self._give_up_in_outage()
+                self._return_long_waiting()
                 self._pass_to_slots()
                 self._poll()
                 self._send_due_actions()
@@ -318,12 +319,23 @@ class Worker:
         now, count = time.monotonic(), n_deliveries(record) or 1
         held = _Held(record, now + self._queue.visibility / 2, self._queue.visibility, count)
         self._has_seen_first_delivery |= count == 1
-        if count >= SUSPECT_DELIVERY and now < self._young_until and not self._queue.has_dead_letter_queue:
+        if count >= SUSPECT_DELIVERY and now < self._young_until and self._queue.most_deliveries is None:
             held.release(_spread(self._youth_seconds(), SystemRandom().randrange(MOST_ENTRIES)))
         elif held.is_redelivered:
             held.visibility = _spread(held.visibility, sum(it.is_redelivered for it in self._unfinished()))
         self._held.append(held)
         return held
+
+    def _return_long_waiting(self) -> None:
+        """Slow handlers after quick ones leave messages waiting. Another worker may take them, if they have deliveries to spare."""
+        now, unfinished = time.monotonic(), self._unfinished()
+        due = {it for it in unfinished if it.due <= now and not (it.is_redelivered or it.delivery or it.is_stalled or it.is_in_request)}
+        if due and any(map(_is_in_handler, unfinished)) and self._queue.most_deliveries not in (1, 2):
+            for held in self._take_back_waiting():
+                if held in due:
+                    held.release(0)
+                else:
+                    self._arrived.append(held)
 
     def _take_back_waiting(self) -> list[_Held]:
         taken = []
