@@ -8,7 +8,7 @@ export class OutOfTimeError extends OutboxError {
   readonly code = "out_of_time";
 
   constructor() {
-    super("the message was not handled in time: raise the function's timeout or timeoutMs, or lower the batch size");
+    super("the message was not handled in time: raise timeoutMs, or on Lambda raise the function's timeout or lower the batch size");
   }
 }
 

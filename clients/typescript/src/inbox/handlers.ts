@@ -31,7 +31,10 @@ type Entry<Tx, Payload = unknown> = Handler<Tx, Payload> | typeof ignore;
  */
 export type Handlers<Tx, Received = unknown, Type extends PropertyKey = keyof Received | "*"> = unknown extends Received
   ? Handler<Tx> | Readonly<Record<string, Entry<Tx>>> | ReadonlyMap<string, Entry<Tx>>
-  : Handler<Tx> | { readonly [Key in Type]?: Key extends keyof Received ? Entry<Tx, Received[Key]> : Key extends "*" ? Entry<Tx> : never };
+  : Handler<Tx> | { readonly [Key in Type]?: Key extends keyof Received ? Entry<Tx, Received[Key]> : Key extends "*" ? Entry<Tx> : Misspelt };
+
+/** No handler has this type. The compiler's error quotes it. */
+type Misspelt = "this message type is not among those of inbox.typed";
 
 /** Returns undefined if the type is ignored. Without a handler it returns one that fails, so that a duplicate still passes. */
 export type Choose<Tx> = (messageType: string | undefined) => Handler<Tx> | undefined;

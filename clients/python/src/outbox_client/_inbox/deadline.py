@@ -13,7 +13,7 @@ from .._errors import NotCommitted
 
 class OutOfTime(NotCommitted):
     def __init__(
-        self, text: str = "the message was not finished before the deadline; raise the timeout, or lower Lambda's batch size"
+        self, text: str = "the message was not finished before the deadline; raise the timeout, or on Lambda lower the batch size"
     ) -> None:
         super().__init__(text)
 
