@@ -28,7 +28,7 @@ def shop(request: pytest.FixtureRequest, replicated: Pair, queue: Queue) -> Iter
     sessions = RoutingSyncSessionMaker(config)
     with make_app(prefix="") as app, shop_on(replicated.primary_url, sessions) as shop:
         app.conf.task_default_queue = queue.name
-        use_sqlalchemy(app, sessions.primary_engine, opt_in=True)
+        use_sqlalchemy(app)
         yield shop
     sessions.close_all()
 

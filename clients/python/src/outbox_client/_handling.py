@@ -27,12 +27,13 @@ class Handling:
     database_id: str | None = None
     is_running: bool = False
     finisher: Caller | None = None  # After the handler, it still commits the sessions, whose listeners may write.
-    has_refused: bool = False
+    refusal: NotCommitted | None = None
+    tasks_of_commits: list[Any] = field(default_factory=list)  # Celery's tasks that a session's later rollback must not drop
     _database_ids: dict[object, object] = field(default_factory=dict)
 
     def is_other_connection(self, connection: object, query: Query) -> bool:
         """Whether it leads to the inbox's database. URLs can't tell, because of poolers and aliases."""
-        if connection is self.connection or not (self.is_running or self.finisher is current_caller()):
+        if connection is self.connection:
             return False
         if connection not in self._database_ids:
             try:
@@ -49,15 +50,20 @@ class Handling:
             query(plain_sql("refuse_writes"))
         except Exception as error:
             if is_forbidden_commit(error):
-                self.has_refused = True
-                raise NotCommitted(_OTHER_CONNECTION) from None
+                self.refusal = NotCommitted(_OTHER_CONNECTION)
+                self.check()
             if not is_aborted(error):
                 raise
 
     def check(self) -> None:
         """The handler may have caught the refusal, and then that work is missing."""
-        if self.has_refused:
-            raise NotCommitted(_OTHER_CONNECTION) from None
+        if self.refusal:
+            raise self.refusal from None
 
 
 being_handled: ContextVar[Handling | None] = ContextVar("outbox_client.being_handled", default=None)
+
+
+def running_handler() -> Handling | None:
+    handling = being_handled.get()
+    return handling if handling and (handling.is_running or handling.finisher is current_caller()) else None

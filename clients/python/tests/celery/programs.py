@@ -159,6 +159,13 @@ class SqlAlchemyRun(Run):
         super().__init__(app, name)
         self._connect, self._owner = connect, owner
         self._levels = [Level()]
+        self._has_committed = False
+        self._rows_of_functions: set[int] = set()
+
+    def _may_follow_commit(self) -> bool:
+        """A session refuses such a task. It doesn't know that a function has written since."""
+        rows = {row for level in self._levels for row in level.rows}
+        return hasattr(self._owner, "add") and self._has_committed and rows <= self._rows_of_functions
 
     def _has_begun(self) -> bool:
         return bool(self._owner.in_transaction())
@@ -170,6 +177,7 @@ class SqlAlchemyRun(Run):
         level, self._levels = self._levels[0], [Level()]
         if level.end == "committed":
             level.end = end
+        self._has_committed = method == "commit" or (self._has_committed and not self._has_begun())
         await resolved(getattr(self._owner, method)())
 
     async def recover(self) -> None:
@@ -181,10 +189,11 @@ class SqlAlchemyRun(Run):
     async def step(self, kind: str, inner: list[Step]) -> None:
         match kind:
             case "delay":
-                self.delay(self._levels, tasks_in(self._owner))
+                self.delay(self._levels, tasks_in(self._owner), can_join=not self._may_follow_commit())
             case "write":
                 await self._execute(f"INSERT INTO celery_order (part_of) VALUES ({self.new_row(self._levels)})")
             case "function":
+                self._rows_of_functions.add(self.n_rows + 1)
                 await self._execute(f"SELECT celery_write({self.new_row(self._levels)})")
             case "add":
                 self._owner.add(Order(part_of=self.new_row(self._levels)))
@@ -223,6 +232,8 @@ class SqlAlchemyRun(Run):
                 await self.steps(steps)
             if is_nested:
                 self._levels[-2].rows += level.rows
+            else:
+                self._has_committed = True
         except Exception:
             level.end = "rolled back"
             raise

@@ -21,14 +21,32 @@ from .conftest import Counts
 from .tasks import note
 
 
-def test_a_task_outside_a_transaction_or_in_send_directly_goes_to_sqs(database: DjangoClient, counts: Counts) -> None:
+def test_a_task_outside_atomic_or_in_a_commit_hook_is_stored_by_itself(database: DjangoClient, counts: Counts) -> None:
     note.delay()
     with database.transaction():
         transaction.on_commit(note.delay, using=database.alias)
+    with suppress(InterruptedError), database.transaction():
+        transaction.on_commit(note.delay, using=database.alias)
+        raise InterruptedError
+    assert counts() == {"outbox": 2, "direct": 0}
+
+
+def test_a_task_in_send_directly_goes_to_sqs(database: DjangoClient, counts: Counts) -> None:
+    with database.transaction():
         with send_directly():
             note.delay()
         note.delay()
-    assert counts() == {"outbox": 1, "direct": 3}
+    assert counts() == {"outbox": 1, "direct": 1}
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_task_that_is_stored_by_itself_wakes_the_relay(app: Celery, database: DjangoClient, queue: Queue, is_async: bool) -> None:
+    async def view() -> None:
+        app.send_task("note")
+
+    with database.configured(wake_queue_url=queue.url):
+        asyncio.run(view()) if is_async else note.delay()
+    assert queue.bodies() == ["wake"]
 
 
 def test_a_task_rolls_back_with_its_savepoint(database: DjangoClient, counts: Counts) -> None:
@@ -60,7 +78,7 @@ def test_tasks_in_needs_an_atomic_block_except_in_a_commit_hook(database: Django
             note.delay()
         with database.transaction():
             transaction.on_commit(note.delay, using=database.alias)
-    assert counts() == {"outbox": 0, "direct": 1}
+    assert counts() == {"outbox": 1, "direct": 0}
 
 
 def test_a_wrong_database_is_named(app: Celery, database: DjangoClient, counts: Counts) -> None:
@@ -78,14 +96,14 @@ def test_the_current_app_keeps_a_wrapper_of_its_own(app: Celery, producer_url: s
         use_django(current_app, using=database.alias)
         with database.transaction():
             assert app.send_task("note").id == "wrapped"
-        assert app.send_task("note").id == "wrapped"
+        assert app.send_task("note", use_outbox=False).id == "wrapped"
     assert counts() == {"outbox": 1, "direct": 1}
 
 
 def test_a_commit_hook_sends_while_another_databases_block_is_open(database: DjangoClient, producer_url: str, counts: Counts) -> None:
     with closing(DjangoClient(producer_url, False)) as replica, replica.transaction(), database.transaction():
         transaction.on_commit(note.delay, using=database.alias)
-    assert counts() == {"outbox": 0, "direct": 1}
+    assert counts() == {"outbox": 1, "direct": 0}
 
 
 @pytest.mark.parametrize("run", [lambda main: asyncio.run(main()), lambda main: async_to_sync(main)()], ids=["asyncio", "async_to_sync"])
@@ -111,7 +129,7 @@ def test_async_code_sends_while_another_consumer_is_inside_atomic(app: Celery, d
         await sync_to_async(lambda: connections[database.alias].close())()
 
     run(as_channels_does)
-    assert counts() == {"outbox": 0, "direct": 1}
+    assert counts() == {"outbox": 1, "direct": 0}
 
 
 def test_a_read_only_transaction_sends_its_task(database: DjangoClient, counts: Counts) -> None:
@@ -178,7 +196,7 @@ def test_async_code_inside_atomic_needs_sync_to_async(app: Celery, database: Dja
                 run()
         async_to_sync(sync_to_async(app.send_task))("note")
     async_to_sync(send)()
-    assert counts() == {"outbox": 1, "direct": 1}
+    assert counts() == {"outbox": 2, "direct": 0}
 
 
 def test_eager_mode_warns_once(app: Celery, database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:

@@ -19,7 +19,7 @@ from .conftest import Counts
 
 @pytest.fixture(params=[psycopg, psycopg2], ids=["psycopg", "psycopg2"])
 def connection(request: pytest.FixtureRequest, app: Celery, engine: Engine, producer_url: str) -> Iterator[Any]:
-    use_sqlalchemy(app, engine, opt_in=True)
+    use_sqlalchemy(app)
     with closing(request.param.connect(producer_url)) as connection:
         yield connection
 

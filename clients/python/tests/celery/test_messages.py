@@ -38,7 +38,7 @@ def message_for(database: DjangoClient, **options: Any) -> Any:
 @pytest.mark.parametrize("options", [{}, {"serializer": "pickle", "compression": "zlib", "eta": NOON, "headers": {"tenant": 7}}])
 def test_the_body_is_that_of_a_direct_call(app: Celery, database: DjangoClient, queue: Queue, is_base64: bool, options: Any) -> None:
     app.conf.broker_transport_options["sqs_base64_encoding"] = is_base64
-    note.apply_async(["Zoë"], task_id="one", **options)
+    note.apply_async(["Zoë"], task_id="one", use_outbox=False, **options)
     bodies = [*queue.bodies(), message_for(database, task_id="one", **options).body]
     direct, ours = (json.loads(b64decode(body) if is_base64 else body) for body in bodies)
     del direct["properties"]["delivery_tag"], ours["properties"]["delivery_tag"]  # It is random.
@@ -89,7 +89,7 @@ def test_a_chord_and_the_task_that_waits_for_it_are_enqueued(app: Celery, databa
 
 def test_a_given_producer_or_connection_does_not_skip_the_outbox(app: Celery, database: DjangoClient, counts: Counts) -> None:
     with app.producer_or_acquire() as producer:
-        note.apply_async(producer=producer)  # Connects it.
+        note.apply_async(producer=producer, use_outbox=False)  # Connects it.
         message_for(database, producer=producer)
         message_for(database, connection=producer.connection)
     assert counts() == {"outbox": 2, "direct": 1}

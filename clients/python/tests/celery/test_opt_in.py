@@ -1,16 +1,19 @@
 """Which tasks go through the outbox."""
 
 import re
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from celery import Celery, Task, chain, chord, group
+from celery import Celery, Task, beat, chain, chord, group
+from celery.app.trace import build_tracer
 from django.db import transaction
 from sqlalchemy import Engine
 from sqlalchemy.orm import Session
 
+from outbox_client import NotInTransaction, SetupError
 from outbox_client.celery import send_directly, tasks_in, use_django, use_sqlalchemy
 from outbox_client.testing import enqueued
 
@@ -35,8 +38,9 @@ def test_only_a_chosen_task_joins(app: Celery, database: DjangoClient, owner: An
     use_django(app, using=database.alias, strict=True)  # As in a conftest.py
     chosen = define(app, "chosen", **options)
     with database.transaction():
-        for name in ("chosen", "note", "of another service"):
+        for name in ("chosen", "note"):
             app.send_task(name)
+        app.send_task("of another service", use_outbox=False)
         for task, other in [(chosen, note), (note, chosen)]:
             task.delay()
             chain(task.s(), other.s()).delay()
@@ -71,35 +75,61 @@ def test_chord_unlock_joins_if_a_task_of_its_chord_is_chosen(
     assert counts() == {"outbox": n_joined, "direct": 6 - n_joined}
 
 
-@pytest.mark.parametrize("library", ["django", "sqlalchemy"])
-def test_an_unknown_name_in_a_transaction_warns_once_even_in_strict_mode(
-    app: Celery, database: DjangoClient, engine: Engine, counts: Counts, caplog: pytest.LogCaptureFixture, library: str
+@pytest.mark.parametrize("library", ["django", "connection", "session"])
+def test_an_unknown_name_in_a_transaction_must_say_which_way_it_goes(
+    app: Celery, database: DjangoClient, engine: Engine, counts: Counts, library: str
 ) -> None:
-    use_django(app, using=database.alias, opt_in=True, strict=True)
-    if library == "sqlalchemy":
-        use_sqlalchemy(app, engine, strict=True)
+    use_django(app, using=database.alias, opt_in=True) if library == "django" else use_sqlalchemy(app)
     app.send_task("outside")
-    with database.transaction() if library == "django" else engine.begin():
+    with {"django": database.transaction, "connection": engine.begin, "session": Session(engine).begin}[library]():
         app.send_task("decided", use_outbox=False)
         app.send_task("note")
-        app.send_task("unknown")
-        app.signature("unknown").delay()
-    assert [message.split("'")[1] for message in caplog.messages] == ["unknown"]
-    assert counts() == {"outbox": 0, "direct": 5}
+        with send_directly():
+            app.send_task("of another service")
+        for send in (partial(app.send_task, "unknown"), app.signature("unknown").delay):
+            with pytest.raises(NotInTransaction, match=r"'unknown', so import its module, or pass use_outbox"):
+                send()
+    assert counts() == {"outbox": 0, "direct": 4}
 
 
-def test_a_chosen_task_of_an_app_that_is_not_set_up_warns_once(
-    app: Celery, database: DjangoClient, counts: Counts, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_chosen_task_of_an_app_that_is_not_set_up_raises(app: Celery, database: DjangoClient, counts: Counts) -> None:
     with make_app(prefix="") as second, database.transaction():
         second.conf.task_default_queue = app.conf.task_default_queue
-        for _ in range(2):
-            define(app, "of the first", use_outbox=True).delay()
-            define(second, "of the second", use_outbox=True).delay()
-            define(second, "not chosen").delay()
-            second.send_task("chosen in the call", use_outbox=True)
-    assert [message.split("'")[1] for message in caplog.messages] == ["of the second", "chosen in the call"]
-    assert counts() == {"outbox": 2, "direct": 6}
+        chosen, plain = define(second, "chosen", use_outbox=True), define(second, "plain")
+        for send in (chosen.delay, chain(chosen.s(), plain.s()).delay, partial(second.send_task, "unknown", use_outbox=True)):
+            with pytest.raises(SetupError, match="not set up: call use_django"):
+                send()
+        with tasks_in(database.connection), pytest.raises(SetupError, match="not set up"):
+            plain.delay()
+        use_django(second, using=database.alias, opt_in=True)
+        chosen.delay()
+    assert counts() == {"outbox": 1, "direct": 0}
+
+
+def test_an_app_that_is_not_set_up_sends_its_other_tasks(app: Celery, database: DjangoClient, counts: Counts) -> None:
+    with make_app(prefix="") as second, database.transaction():
+        second.conf.task_default_queue = app.conf.task_default_queue
+        define(second, "plain").delay()
+        second.send_task("of another service")
+        chosen = define(second, "chosen", use_outbox=True)
+        chosen.apply_async(use_outbox=False)
+        with send_directly():
+            chosen.delay()
+        beat.Scheduler(second, lazy=True).apply_async(beat.ScheduleEntry("nightly", "chosen", schedule=60, app=second))
+
+        @second.task(bind=True, shared=False, use_outbox=True)
+        def retries(self: Task) -> None:
+            raise self.retry()
+
+        build_tracer(retries.name, retries, app=second)("one", [], {}, {"id": "one", "delivery_info": {}})
+    assert counts() == {"outbox": 0, "direct": 6}
+
+
+def test_a_test_suites_app_on_another_broker_needs_no_setup(caplog: pytest.LogCaptureFixture) -> None:
+    with Celery(broker="memory://", set_as_current=False) as app, app.connection_for_read() as broker:
+        define(app, "chosen", use_outbox=True).apply_async(queue="not set up")
+        assert broker.SimpleQueue("not set up").qsize() == 1
+    assert "broker is not SQS" in caplog.text
 
 
 def test_in_strict_mode_the_memory_broker_counts_as_sqs(database: DjangoClient, owner: Any) -> None:

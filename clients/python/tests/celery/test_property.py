@@ -58,7 +58,7 @@ def library(request: pytest.FixtureRequest, app: Celery, owner_url: str) -> Iter
             use_django(app, using=client.alias, opt_in=True)
             yield programs.DJANGO, run_django
         else:
-            use_sqlalchemy(app, client.engine, opt_in=True)
+            use_sqlalchemy(app)
             yield programs.SESSION if client.is_session else programs.CONNECTION, run_sqlalchemy
 
 

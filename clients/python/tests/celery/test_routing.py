@@ -62,7 +62,7 @@ def open_shop(app: Celery, replicated: Pair) -> Iterator[OpenShop]:
                 engine = writer if is_write(self, clause) else replica
                 return getattr(engine, "sync_engine", engine)
 
-        use_sqlalchemy(app, writer, opt_in=True)
+        use_sqlalchemy(app)
         sessions = async_sessionmaker(sync_session_class=Routing) if driver == "asyncpg" else sessionmaker(class_=Routing)
         return cleanup.enter_context(shop_on(replicated.primary_url, sessions))
 
@@ -212,7 +212,7 @@ def test_a_session_that_cannot_choose_a_bind_is_told_what_to_pass(app: Celery, e
     def every_shard(*_: object, **__: object) -> list[str]:
         return ["only"]
 
-    use_sqlalchemy(app, engine, opt_in=True)
+    use_sqlalchemy(app)
     sharded = ShardedSession(lambda *_, **__: "only", every_shard, every_shard, shards={"only": engine})
     cases: list[tuple[Session, dict[str, Any]]] = [(sharded, {"shard_id": "only"}), (Session(binds={Sale: engine}), {"mapper": Sale})]
     for session, arguments in cases:

@@ -30,6 +30,7 @@ from .tasks import do_nothing, make_app, note
 
 WRITE = "INSERT INTO celery_order DEFAULT VALUES"
 READ_WITH_KEYWORDS = """WITH a AS (SELECT 'order.delete' AS "update") SELECT a.update FROM a"""
+NO_ROWS = ["UPDATE celery_order SET part_of = 1 WHERE false", "DELETE FROM celery_order WHERE false RETURNING id"]
 SESSIONS = ["sqlalchemy_session", "sqlalchemy_async_session"]
 OWNERS = [*SESSIONS, "sqlalchemy_connection", "sqlalchemy_async_connection"]
 
@@ -39,7 +40,7 @@ only_sessions = pytest.mark.parametrize("library", SESSIONS, indirect=True)
 
 @pytest.fixture
 def sessions(app: Celery, engine: Engine) -> sessionmaker[Session]:
-    use_sqlalchemy(app, engine, opt_in=True)
+    use_sqlalchemy(app)
     return sessionmaker(engine)
 
 
@@ -47,7 +48,7 @@ def sessions(app: Celery, engine: Engine) -> sessionmaker[Session]:
 def library(request: pytest.FixtureRequest, app: Celery, producer_url: str) -> Iterator[Any]:
     """A session or connection, with `tasks_in` around the whole test, as around a request."""
     client: Any = CLIENTS[request.param](producer_url, False)
-    use_sqlalchemy(app, client.engine, opt_in=True)
+    use_sqlalchemy(app)
     with closing(client), tasks_in(client.connection):
         yield client
 
@@ -56,18 +57,26 @@ def end(library: Any, how: str) -> None:
     wait(getattr(library.connection, how)())
 
 
-def test_a_setup_without_opt_in_fails_at_once_and_changes_nothing(app: Celery, engine: Engine, counts: Counts) -> None:
-    for options in list[dict[str, Any]]([{}, {"opt_in": False}, {"strict": True}]):
-        with pytest.raises(SetupError, match=r"opt_in=True.*tasks_in"):
-            use_sqlalchemy(app, engine, **options)
+def test_a_wrong_setup_fails_at_once_and_changes_nothing(app: Celery, counts: Counts) -> None:
+    with pytest.raises(TypeError, match="tasks_in"):
+        use_sqlalchemy(app, opt_in=False)
+    with pytest.raises(TypeError, match="outbox="):
+        use_sqlalchemy(app, Outbox())  # type: ignore[arg-type]
     note.delay()
     assert counts() == {"outbox": 0, "direct": 1}
+
+
+def test_the_setup_may_still_name_its_engine(app: Celery, engine: Engine, counts: Counts) -> None:
+    use_sqlalchemy(app, engine, opt_in=True)
+    with engine.begin() as connection, tasks_in(connection):
+        note.delay()
+    assert counts() == {"outbox": 1, "direct": 0}
 
 
 @pytest.mark.parametrize("broker", ["sqs", "memory"])
 def test_a_chosen_task_outside_tasks_in_raises_with_every_broker(app: Celery, engine: Engine, counts: Counts, broker: str) -> None:
     app = app if broker == "sqs" else Celery(broker="memory://", set_as_current=False)
-    use_sqlalchemy(app, engine, opt_in=True)
+    use_sqlalchemy(app)
     task = app.task(name="chosen", shared=False, use_outbox=True)(do_nothing)
     with Session(engine) as session, ThreadPoolExecutor() as threads:
         for step in (lambda: None, lambda: session.execute(text(WRITE)), session.commit):
@@ -105,8 +114,8 @@ def test_a_task_before_or_after_a_change_needs_its_commit(library: Any, counts: 
 @pytest.mark.parametrize(
     "query", [None, "SELECT 1", "SELECT now()", "SELECT FROM celery_order FOR UPDATE", "SELECT 1 / 0", READ_WITH_KEYWORDS]
 )
-def test_a_task_after_a_commit_is_sent_when_nothing_more_has_changed(library: Any, counts: Counts, query: str | None) -> None:
-    library.execute(WRITE)
+def test_closing_sends_the_task_if_nothing_has_changed(library: Any, counts: Counts, query: str | None) -> None:
+    library.execute("SELECT 1")
     end(library, "commit")
     note.delay()
     with suppress(DBAPIError):
@@ -117,12 +126,72 @@ def test_a_task_after_a_commit_is_sent_when_nothing_more_has_changed(library: An
     assert counts() == {"outbox": 0, "direct": 1}
 
 
+@pytest.mark.parametrize("write", NO_ROWS)
+@pytest.mark.parametrize("is_task_first", [False, True])
+def test_closing_sends_the_task_after_a_write_that_matched_no_row(library: Any, counts: Counts, write: str, is_task_first: bool) -> None:
+    steps = [lambda: library.execute(write), lambda: library.execute("SELECT id FROM celery_order"), note.delay]
+    for step in reversed(steps) if is_task_first else steps:
+        step()
+    end(library, "close")
+    assert counts() == {"outbox": 0, "direct": 1}
+
+
+@pytest.mark.parametrize("steps", [[NO_ROWS[0], WRITE], [WRITE, NO_ROWS[0]], ["INSERT INTO celery_order (part_of) VALUES (1 / 0)"]])
+def test_closing_drops_the_task_of_a_write_that_changed_a_row_or_failed(library: Any, counts: Counts, steps: list[str]) -> None:
+    note.delay()
+    with suppress(DBAPIError):
+        for write in steps:
+            library.execute(write)
+    end(library, "close")
+    assert counts() == {"outbox": 0, "direct": 0}
+
+
+@pytest.mark.parametrize("query", ["SELECT celery_write(n) FROM generate_series(1, 2) AS n", f"WITH new AS ({WRITE}) {NO_ROWS[0]}"])
+def test_closing_raises_if_a_write_of_no_rows_may_hide_another(library: Any, counts: Counts, query: str) -> None:
+    library.execute(NO_ROWS[0])
+    library.execute(query)
+    note.delay()
+    with pytest.raises(NotCommitted, match="commit even if no row changed"):
+        end(library, "close")
+    end(library, "close")
+    assert (counts(), library.engine.pool.checkedout()) == ({"outbox": 0, "direct": 0}, 0)
+
+
 @only_sessions
-def test_the_assertions_accept_a_task_after_a_commit(library: Any) -> None:
+@pytest.mark.parametrize("then", [[], ["SELECT 1"], ["commit"], ["close"]], ids=str)
+def test_a_task_after_a_commit_raises(library: Any, counts: Counts, then: list[str]) -> None:
     library.execute(WRITE)
     end(library, "commit")
-    library.helper("assert_enqueued", correlation_id=note.delay().id)
-    end(library, "rollback")
+    for step in then:
+        library.execute(step) if " " in step else end(library, step)
+    with pytest.raises(NotInTransaction, match=r"follows the session's commit.*flush\(\).*begin\(\).*send_directly"):
+        note.delay()
+    end(library, "close")
+    assert counts() == {"outbox": 0, "direct": 0}
+
+
+@only_sessions
+def test_after_a_commit_a_task_joins_a_new_change_or_a_block(library: Any, counts: Counts) -> None:
+    for is_flushed in (True, False, True):
+        library.execute(WRITE) if is_flushed else library.connection.add(Order())
+        note.delay()
+        end(library, "commit")
+    for fails in (False, True):
+        with suppress(Undo), library.transaction():
+            note.delay()
+            library.execute(WRITE)
+            if fails:
+                raise Undo
+    assert counts() == {"outbox": 4, "direct": 0}
+
+
+@only_sessions
+def test_a_task_whose_id_is_stored_commits_with_its_row_after_a_flush(library: Any, counts: Counts) -> None:
+    library.connection.add(order := Order())
+    end(library, "flush")
+    order.part_of = len(note.delay().id)
+    end(library, "commit")
+    assert counts() == {"outbox": 1, "direct": 0}
 
 
 def test_a_change_that_was_rolled_back_with_its_savepoint_does_not_count(library: Any, counts: Counts) -> None:
@@ -143,7 +212,8 @@ def test_a_change_that_was_rolled_back_with_its_savepoint_does_not_count(library
         "WITH due AS (SELECT id FROM celery_order FOR UPDATE) UPDATE celery_order SET part_of = 1 WHERE id IN (TABLE due)",
     ],
 )
-def test_closing_drops_the_task_of_a_query_that_wrote(library: Any, counts: Counts, query: str) -> None:
+def test_closing_drops_the_task_of_a_query_that_wrote(library: Any, owner: Any, counts: Counts, query: str) -> None:
+    owner.execute(WRITE)
     note.delay()
     library.execute(query)
     end(library, "close")
@@ -155,6 +225,7 @@ def test_closing_drops_the_task_of_a_query_that_wrote(library: Any, counts: Coun
 def test_closing_drops_the_task_whose_id_was_never_flushed(library: Any, counts: Counts, is_new: bool, how: str) -> None:
     library.connection.add(order := Order())
     end(library, "commit")
+    wait(library.connection.begin())
     wait(library.connection.refresh(order))
     number = len(note.delay().id)
     library.connection.add(order := Order() if is_new else order)
@@ -171,7 +242,7 @@ def abandon(app: Celery, producer_url: str, monkeypatch: pytest.MonkeyPatch) -> 
         printed: list[Any] = []
         monkeypatch.setattr(sys, "unraisablehook", printed.append)
         client: Any = CLIENTS[kind](producer_url, False)
-        use_sqlalchemy(app, client.engine, opt_in=True)
+        use_sqlalchemy(app)
         for step in steps:
             if step == "delay":
                 with tasks_in(client.connection):
@@ -194,7 +265,7 @@ unclosed = pytest.mark.filterwarnings("ignore:The garbage collector is trying to
 
 @unclosed
 @pytest.mark.parametrize("kind", OWNERS)
-@pytest.mark.parametrize("steps", [["delay"], [WRITE, "commit", "delay", "SELECT 1"], ["begin_nested", "delay"]])
+@pytest.mark.parametrize("steps", [["delay"], ["SELECT 1", "commit", "delay", NO_ROWS[0]], ["begin_nested", "delay"]])
 def test_a_task_whose_transaction_never_ends_is_reported(abandon: Any, counts: Counts, kind: str, steps: list[str]) -> None:
     [error] = abandon(kind, *steps)
     assert f"never ended: {note.name}." in error
@@ -212,7 +283,7 @@ def test_a_task_that_is_rightly_rolled_back_is_not_reported(abandon: Any, counts
 @pytest.mark.parametrize("kind", SESSIONS)
 @pytest.mark.parametrize("then", [[], ["commit"], ["rollback"], ["close"]])
 def test_a_closed_sessions_task_is_reported_unless_it_is_used_again(abandon: Any, counts: Counts, kind: str, then: list[str]) -> None:
-    assert len(abandon(kind, WRITE, "commit", "close", "delay", *then)) == (0 if then else 1)
+    assert len(abandon(kind, "SELECT 1", "close", "delay", *then)) == (0 if then else 1)
     assert counts() == {"outbox": then.count("commit"), "direct": then.count("close")}
 
 
@@ -221,7 +292,7 @@ import atexit, sys, celery, sqlalchemy.orm
 from outbox_client.celery import tasks_in, use_sqlalchemy
 
 app, engine = celery.Celery(broker="memory://"), sqlalchemy.create_engine(sys.argv[1])
-use_sqlalchemy(app, engine, opt_in=True, strict=True)
+use_sqlalchemy(app, strict=True)
 reader, committed, forgotten = (sqlalchemy.orm.Session(engine) for _ in range(3))
 atexit.register(committed.commit)
 reader.execute(sqlalchemy.select(1))
@@ -301,10 +372,15 @@ def test_an_outer_transaction_decides_for_a_session_that_is_closed(library: Any,
             session.add(Order())
             note.delay()
             wait(session.commit())
+            with pytest.raises(NotInTransaction, match="follows the session's commit"):  # So a test's transaction doesn't hide it.
+                note.delay()
+            with tasks_in(connection):
+                note.delay()
+            wait(session.begin())
             note.delay()
         if fails:
             raise Undo
-    assert counts() == {"outbox": 0 if fails else 2, "direct": 0}
+    assert counts() == {"outbox": 0 if fails else 3, "direct": 0}
 
 
 def test_a_scoped_session_sends_its_tasks_in_order_with_the_arguments_of_the_call(sessions: sessionmaker[Session], queue: Queue) -> None:
@@ -338,7 +414,7 @@ def test_an_unsuitable_connection_is_explained(sessions: Any, counts: Counts) ->
 
 def test_the_commit_wakes_the_relay(library: Any, queue: Queue) -> None:
     with make_app(prefix="") as app:
-        use_sqlalchemy(app, library.engine, outbox=Outbox(wake_queue_url=queue.url), opt_in=True)
+        use_sqlalchemy(app, outbox=Outbox(wake_queue_url=queue.url))
         with library.transaction():
             note.delay()
             assert queue.bodies() == []

@@ -29,7 +29,7 @@ def anyio_backend() -> str:
 @pytest.fixture(params=["asyncpg", "psycopg"])
 async def async_engine(request: pytest.FixtureRequest, app: Celery, engine: Engine) -> AsyncIterator[AsyncEngine]:
     async_engine = create_async_engine(engine.url.set(drivername=f"postgresql+{request.param}"))
-    use_sqlalchemy(app, async_engine, opt_in=True)
+    use_sqlalchemy(app)
     yield async_engine
     await async_engine.dispose()
 

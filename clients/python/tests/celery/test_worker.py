@@ -91,7 +91,7 @@ def test_an_unchanged_worker_runs_each_committed_task_once(
         use_django(app, using=django.alias)
         roll_back_and_commit(app, django.transaction)
     with make_app(PREFIX) as app:
-        use_sqlalchemy(app, engine, opt_in=True)
+        use_sqlalchemy(app)
         with Session(engine) as session, tasks_in(session):
             roll_back_and_commit(app, session.begin)
         with engine.begin() as connection, tasks_in(connection):
@@ -118,7 +118,7 @@ from tests.celery.tasks import make_app
 
 app = make_app({prefix!r})
 app.conf.update(worker_pool_start_method="spawn", imports=["shop"])
-use_sqlalchemy(app, engine, opt_in=True)
+use_sqlalchemy(app)
 """
 SPAWNED_TASKS = """
 from celery import shared_task

@@ -223,7 +223,7 @@ def test_a_celery_task_commits_and_rolls_back_with_its_handler(library: Library,
 
     with Celery(broker="memory://", set_as_current=False) as app:
         if isinstance(library, SqlAlchemy):
-            use_sqlalchemy(app, library.engine, opt_in=True, strict=True)
+            use_sqlalchemy(app, strict=True)
         else:
             use_django(app, using=library.database, strict=True)
         library.consume(library.inbox(), [new_record("no number"), new_record("1")], handler)

@@ -34,8 +34,10 @@ def follow_transactions(*, may_import: bool = False) -> None:
 
 
 def watch_other_connections() -> None:
-    """A handler may use SQLAlchemy or Django, whichever library its inbox has."""
+    """A handler may use SQLAlchemy, Django or Celery, whichever library its inbox has."""
     follow_transactions()
+    if "celery.app.base" in sys.modules:
+        import_module("..celery", __name__)
     if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
         import_module(".django_writes", __name__).watch_connections()
 

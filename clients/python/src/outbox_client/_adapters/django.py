@@ -51,7 +51,7 @@ class Django(SyncAdapter):
         ids = {id for block in self.connection.atomic_blocks for its_schema, id in _strays_by_block.get(block, ()) if its_schema == schema}
         return ids, (
             "only the test's own transaction was open, so production would raise NotInTransaction, "
-            f"commit a task of Django by itself, or send a Celery task without the outbox; {self.how_to_begin()}"
+            f"or commit a task of Django or Celery by itself; {self.how_to_begin()}"
         )
 
     def run[T](self, call: Call[T], schema: str, waker: Waker | None = None) -> T:

@@ -9,7 +9,7 @@ from django.db import connections
 from django.db.backends.signals import connection_created
 
 from .._calls import only_value
-from .._handling import being_handled
+from .._handling import running_handler
 
 # These change no rows, and some must not follow a query or run in a transaction.
 _CONTROL = re.compile(r"\s*(SET|BEGIN|COMMIT|SAVEPOINT|RELEASE|ROLLBACK|VACUUM)\b[^;]*[;\s]*", re.IGNORECASE)
@@ -28,7 +28,7 @@ def _watch(connection: Any, **_: object) -> None:
 
 
 def _execute(execute: Callable[..., object], sql: object, parameters: object, is_many: bool, context: dict[str, Any]) -> object:
-    handling, connection = being_handled.get(), context["connection"]
+    handling, connection = running_handler(), context["connection"]
     query = partial(_query, connection)
     if not handling or _CONTROL.fullmatch(str(sql)) or not handling.is_other_connection(connection, query):
         return execute(sql, parameters, is_many, context)

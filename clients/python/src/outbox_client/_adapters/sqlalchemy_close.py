@@ -11,7 +11,7 @@ from sqlalchemy.orm import Session
 from .._errors import NotCommitted
 from .._frames import is_called_from
 from .._statements import statement
-from .sqlalchemy_transactions import CHANGES, Level, Transaction, has_changes, latest, top_of
+from .sqlalchemy_transactions import CHANGES, WRITES, Level, Transaction, has_changes, latest, top_of
 
 AFTER_COMMIT = (
     "the session committed its changes before this message was enqueued, and closing the session discards the message. "
@@ -36,7 +36,7 @@ def watch_close(session: Session, handled: BaseException | None) -> None:
 def _close(close: Callable[[], object], session: Session, handled: BaseException | None) -> object:
     if top_of(session):
         latest[session].is_closed_normally = sys.exc_info()[1] in (None, handled)
-        if has_changes(session):  # It is about to forget those that it has not flushed.
+        if has_changes(session, WRITES):  # It is about to forget those that it has not flushed.
             for level in filter(None, [top_of(session), *map(top_of, latest[session].connections)]):
                 level.work.add((None, "change"))
     return close()
@@ -56,14 +56,16 @@ def is_rolling_back() -> bool:
 
 def is_unchanged(level: Level) -> bool:
     """Whether closing discards nothing but tasks, as far as the statements show."""
-    return not level.kinds() & {*CHANGES, "message"}
+    return not level.kinds() & {*WRITES, "message"}
 
 
 def has_written(connection: Connection) -> bool:
     """Only Postgres knows whether a query has written."""
+    if "no rows" in (kinds := latest[connection].kinds()):  # That write has left a lock too. `Transaction.send_directly` checks this case.
+        return False
     try:
         with closing(connection.connection.cursor()) as cursor:
             cursor.execute(statement("written_tables", {}, "", "percent")[0])
             return bool(cursor.fetchall())
     except Exception:  # The transaction has failed, or the connection is lost.
-        return "function" in latest[connection].kinds()
+        return "function" in kinds

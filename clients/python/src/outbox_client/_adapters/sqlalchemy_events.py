@@ -19,7 +19,7 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm.session import Session, SessionTransaction, SessionTransactionOrigin
 
 from .._errors import NotCommitted, NotInTransaction
-from .._handling import being_handled
+from .._handling import running_handler
 from .._scopes import current_caller, stack_of
 from .._wake import Waker
 from .base import has_failed
@@ -28,6 +28,7 @@ from .sqlalchemy_close import has_written, is_rolling_back, is_unchanged, refuse
 from .sqlalchemy_transactions import (
     CHANGES,
     KIND_OPTION,
+    MAY_HIDE_WRITE,
     JoinedTask,
     Level,
     Owner,
@@ -59,6 +60,7 @@ def follow_transactions() -> None:
     event.listen(Engine, "release_savepoint", lambda connection, *_: _end_savepoint(connection, is_kept=True))
     event.listen(Engine, "rollback_savepoint", _connection_undoes_savepoint)
     event.listen(Engine, "before_cursor_execute", _connection_executes)
+    event.listen(Engine, "after_cursor_execute", _connection_executed)
 
 
 def wake_after_commit(connection: Connection, waker: Waker) -> None:
@@ -142,18 +144,31 @@ def _session_ended(session: Session, transaction: SessionTransaction) -> None:
             if isinstance(task.bind, Connection) and task.bind.in_transaction():  # The outer transaction decides.
                 level_of(task.bind).waiting_tasks.append(task)
             else:
-                task.send_directly()
+                ended.send_directly(task)
 
 
 def _connection_executes(connection: Connection, _cursor: object, statement: str, _values: object, context: Any, _is_many: bool) -> None:
-    if level := top_of(connection):
-        if not statement.startswith("ROLLBACK"):  # It would undo them.
-            run_pending_writes(connection)
-        own_kind = context.execution_options.get(KIND_OPTION) if context else None
-        work = connection.engine, "message" if own_kind == "change" else own_kind or kind_of(statement)
-        level.work.add(work)
-        if (session := session_of(connection)) is not None:
-            level_of(session).work.add(work)
+    if not statement.startswith("ROLLBACK"):  # It would undo them.
+        run_pending_writes(connection)
+    own_kind = context.execution_options.get(KIND_OPTION) if context else None
+    kind = "message" if own_kind == "change" else own_kind or kind_of(statement)
+    for work in _work_of(connection):
+        work.add((connection.engine, "attempt" if kind == "change" else kind))
+        if not own_kind and MAY_HIDE_WRITE.search(statement):
+            work.add((connection.engine, "call"))
+
+
+def _connection_executed(connection: Connection, cursor: Any, *_: object) -> None:
+    for work in _work_of(connection):
+        if (connection.engine, "attempt") in work:
+            work.remove((connection.engine, "attempt"))
+            work.add((connection.engine, "change" if cursor.rowcount else "no rows"))
+
+
+def _work_of(connection: Connection) -> list[set[tuple[Engine | None, str]]]:
+    """A statement counts for its connection, and for the session that is using it."""
+    session = session_of(connection)
+    return [level.work for level in (top_of(connection), session and top_of(session)) if level]
 
 
 def _connection_begins_savepoint(connection: Connection, *_: object) -> None:
@@ -197,7 +212,7 @@ def _finish_writing(connection: Connection, *_: object) -> None:
         return connection.exec_driver_sql(sql, execution_options={KIND_OPTION: "read"}).scalar()
 
     run_pending_writes(connection)
-    if (handling := being_handled.get()) and connection.dialect.name == "postgresql" and handling.is_other_connection(connection, query):
+    if (handling := running_handler()) and connection.dialect.name == "postgresql" and handling.is_other_connection(connection, query):
         handling.refuse_writes(query)
 
 
@@ -216,7 +231,7 @@ def _send_after_session(connection: Connection, tasks: list[JoinedTask]) -> None
         latest[session].waiting_tasks += tasks
     else:
         for task in tasks:
-            task.send_directly()
+            latest[connection].send_directly(task)
 
 
 @contextmanager

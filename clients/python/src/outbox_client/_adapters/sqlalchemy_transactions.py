@@ -4,7 +4,7 @@ A session has a transaction of its own, and so has each connection that it uses.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import cast
 from weakref import WeakKeyDictionary, WeakSet, finalize, ref
@@ -19,7 +19,9 @@ from .._wake import Waker
 Owner = Session | Connection
 
 KIND_OPTION = "outbox_client_kind"  # An execution option of our calls, because their text doesn't show that they write.
-CHANGES = frozenset({"change", "other"})
+# A "change" is an "attempt" until it has succeeded, and becomes "no rows" if it has matched none.
+WRITES = frozenset({"attempt", "change", "other"})
+CHANGES = WRITES | {"no rows"}
 
 # What a statement does. The first match counts, and anything else is "other".
 _KINDS = {
@@ -29,6 +31,7 @@ _KINDS = {
     "read": r"(SELECT|VALUES|TABLE|SHOW|SET|SAVEPOINT|RELEASE|ROLLBACK|(WITH|EXPLAIN)(?!.*[\s()/](INSERT|UPDATE|DELETE|MERGE)\b))\b",
 }
 _KIND = re.compile("|".join(f"(?P<{kind}>{pattern})" for kind, pattern in _KINDS.items()), re.IGNORECASE | re.DOTALL)
+MAY_HIDE_WRITE = re.compile(r"\bAS\s*\(|\bSELECT\b.*?\w\(", re.IGNORECASE | re.DOTALL)  # A WITH clause, or a function in a query
 _PREAMBLE = re.compile(r"\A(\s|\(|--[^\n]*|/\*.*?\*/)+", re.DOTALL)  # Comments, and the parentheses of a UNION
 
 
@@ -49,7 +52,7 @@ class Level(Scope):
     def __init__(self, *, is_exclusive: bool) -> None:
         super().__init__(is_exclusive=is_exclusive)
         self.wakers: set[Waker] = set()
-        # The engine and the kind of each statement. Besides those of `kind_of`, our own are a "message" or a "task".
+        # The engine and the kind of each statement: one of `kind_of`, our own "message" or "task", and "call" if it may hide a write.
         self.work: set[tuple[Engine | None, str]] = set()
         self.waiting_tasks: list[JoinedTask] = []  # They are written before the connection's next statement or commit.
         self.written_tasks: list[JoinedTask] = []
@@ -68,13 +71,19 @@ class Transaction(Level):
         before, latest[owner] = latest.get(owner), self
         self.owner = ref(owner)
         self.of_session: Transaction | None = None  # Set if a session has taken this connection.
-        self.follows_commit: bool = (
-            not is_explicit and before is not None and before.state == "kept" and (before.follows_commit or bool(before.kinds() & CHANGES))
-        )
+        self.follows_commit: bool = not is_explicit and before is not None and before.has_committed_changes()
         self.ids_after_commit: set[tuple[str, int]] = set()  # Each message's schema and id, if it follows a commit
         self.is_closed_normally = False  # The session is being closed, and no exception is passing.
         if before is None:
             finalize(owner, _report_lost_tasks, stack_of(owner))
+
+    def has_committed_changes(self) -> bool:
+        return self.state == "kept" and (self.follows_commit or bool(self.kinds() & CHANGES))
+
+    def send_directly(self, task: JoinedTask) -> None:
+        if self.state != "kept" and {"no rows", "call"} <= self.kinds():
+            raise NotCommitted(f"{task.name} was not sent, because its closed transaction may have written; commit even if no row changed")
+        task.send_directly()
 
 
 def _report_lost_tasks(stack: Stack) -> None:
@@ -82,11 +91,8 @@ def _report_lost_tasks(stack: Stack) -> None:
 
     It can't send the tasks as `close` does, because the garbage collector may have interrupted code that holds the broker's locks.
     """
-    level, names = cast(Level | None, stack.top), list[str]()
-    while level and not level.kinds() & CHANGES:
-        names += [task.name for task in level.written_tasks + level.waiting_tasks]
-        level = cast(Level | None, level.parent)
-    if names and not level:  # With a change, the tasks are rightly rolled back.
+    names = [task.name for level in _levels(stack) for task in level.written_tasks + level.waiting_tasks]
+    if names and not any(level.kinds() & WRITES for level in _levels(stack)):  # With a change, the tasks are rightly rolled back.
         raise NotCommitted(
             f"these tasks were not sent, because their transaction never ended: {', '.join(names)}. "
             "Commit or close the session after its last task. If it is closed already, use `with send_directly():`"
@@ -124,9 +130,30 @@ def session_of(owner: Owner) -> Session | None:
     return cast(Session | None, transaction.owner()) if transaction and transaction.state == "open" else None
 
 
-def has_changes(session: Session) -> bool:
+def has_changes(session: Session, kinds: frozenset[str] = CHANGES) -> bool:
     """Includes those that it has yet to flush, but not its messages."""
-    level = top_of(session)
-    while level and not level.kinds() & CHANGES:
-        level = cast(Level | None, level.parent)
-    return bool(level or session.new or session.deleted) or any(map(session.is_modified, session.dirty))
+    return any(level.kinds() & kinds for level in _levels(stack_of(session))) or has_unflushed_changes(session)
+
+
+def has_unflushed_changes(session: Session) -> bool:
+    return bool(session.new or session.deleted) or any(map(session.is_modified, session.dirty))
+
+
+def follows_commit(owner: Owner) -> bool:
+    """Whether it is a session that has committed changes, and has neither called `begin` nor changed anything since."""
+    if not isinstance(owner, Session) or owner not in latest or has_changes(owner):
+        return False
+    return latest[owner].follows_commit if top_of(owner) else latest[owner].has_committed_changes()
+
+
+def restore_tasks(connection: Connection, tasks: list[JoinedTask]) -> None:
+    """The connection's next statement writes those of the tasks that a rollback has dropped."""
+    kept = {task.write for level in _levels(stack_of(connection)) for task in level.written_tasks + level.waiting_tasks}
+    level_of(connection).waiting_tasks += [task for task in tasks if task.write not in kept]
+
+
+def _levels(stack: Stack) -> Iterator[Level]:
+    level = stack.top
+    while level:
+        yield cast(Level, level)
+        level = level.parent

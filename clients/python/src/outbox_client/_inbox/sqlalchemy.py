@@ -9,7 +9,7 @@ from sqlalchemy import Connection, Engine, Transaction
 from sqlalchemy.exc import PendingRollbackError, UnboundExecutionError
 
 from .._adapters.base import Adapter
-from .._adapters.sqlalchemy_transactions import top_of
+from .._adapters.sqlalchemy_transactions import restore_tasks, top_of
 from .._calls import Call
 from .._errors import NotCommitted, SetupError
 from .._handling import being_handled
@@ -141,6 +141,7 @@ class _SessionCheckout(Checkout):
             self._session.leave_inbox()
             if handling := being_handled.get():
                 handling.check()
+                restore_tasks(self.connection, handling.tasks_of_commits)
             if level := top_of(self.connection):
                 level.check_complete()
                 level.root().check_complete()

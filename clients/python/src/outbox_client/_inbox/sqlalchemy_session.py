@@ -7,7 +7,7 @@ from sqlalchemy import ClauseElement, Connection, Engine, event
 from sqlalchemy.orm import Session, SessionTransaction
 
 from .._adapters.sqlalchemy_binds import ANY_WRITE
-from .._adapters.sqlalchemy_transactions import kind_of
+from .._adapters.sqlalchemy_transactions import has_unflushed_changes, kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
 from .._statements import Style
 from .database import CAUGHT_INSIDE
@@ -124,10 +124,6 @@ def named_bind(bind_arguments: Any) -> Engine | Connection | None:
 
 def style_of(connection: Connection) -> Style:
     return "dollar" if connection.dialect.paramstyle == "numeric_dollar" else "percent"
-
-
-def has_unflushed_changes(session: Session) -> bool:
-    return bool(session.new or session.deleted) or any(map(session.is_modified, session.dirty))
 
 
 def _forget_writes(session: HandlerSession, transaction: SessionTransaction) -> None:

@@ -22,7 +22,7 @@ finalize(_app, lambda: None)
 
 
 def use_django(app: Celery, *, using: str = "default", opt_in: bool | None = None, strict: bool = False) -> None:
-    """From now on, a task that is sent inside `atomic(using)` goes through that database's outbox.
+    """From now on, a task goes through that database's outbox. It joins `atomic(using)`, or else commits by itself.
 
     With `opt_in=True`, that holds only for tasks with the option `use_outbox=True`.
     `strict=True` is for tests: it takes a memory:// broker for SQS, and refuses any other broker.
@@ -34,15 +34,17 @@ def use_django(app: Celery, *, using: str = "default", opt_in: bool | None = Non
 
 
 def use_sqlalchemy(
-    app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox | None = None, opt_in: bool | None = None, strict: bool = False
+    app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox | None = None, opt_in: bool = True, strict: bool = False
 ) -> None:
     """From now on, `tasks_in` sends tasks through the outbox. A task with `use_outbox=True` needs that block, or `send_directly`.
 
-    It needs `opt_in=True`. `strict` works as in `use_django`.
+    `strict` works as in `use_django`. `engines` and `opt_in=True` have no effect.
     """
     from ._sqlalchemy import SqlAlchemyDatabase
 
-    _app.install(app, SqlAlchemyDatabase(engines, outbox or Outbox()), is_opt_in=opt_in, is_strict=strict)
+    if opt_in is False or not all(hasattr(engine, "dialect") for engine in engines):
+        raise TypeError("call use_sqlalchemy(app), and choose each task's session with tasks_in. Pass your own Outbox as outbox=")
+    _app.install(app, SqlAlchemyDatabase(outbox or Outbox()), is_opt_in=True, is_strict=strict)
 
 
 def tasks_in(connection: SyncConnection | AsyncConnection) -> AbstractContextManager[None]:

@@ -1,10 +1,12 @@
 """Finds the Django transaction that a task belongs to."""
 
-from contextvars import ContextVar
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar, copy_context
 from functools import cache, partial
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
@@ -13,8 +15,9 @@ from .._adapters.base import has_failed
 from .._adapters.django import is_in_own_atomic
 from .._adapters.driver import Driver
 from .._frames import is_called_from
+from .._handling import running_handler
 from ..django._settings import configured_outbox
-from ._task import FAILED, Join, cannot_join, join_connection
+from ._task import FAILED, Join, Task, cannot_join, join_connection
 
 # Django hides a thread's connections from the async code that the thread calls, but that code inherits this variable.
 # It has each connection on which the caller has begun a transaction, and a token for that transaction.
@@ -23,13 +26,11 @@ _latest_tokens: WeakKeyDictionary[BaseDatabaseWrapper, object] = WeakKeyDictiona
 
 
 class DjangoDatabase:
-    needs_opt_in = False
-
     def __init__(self, alias: str) -> None:
         self._alias = alias
         _follow_atomic()
 
-    def find(self) -> Join | None:
+    def find(self) -> Join:
         if self._alias not in connections:
             raise cannot_join(f"use_django names the database {self._alias!r}, which is not in DATABASES")
         if connections[self._alias].in_atomic_block:
@@ -41,22 +42,35 @@ class DjangoDatabase:
                 raise cannot_join(f"the database {connection.alias!r} has autocommit off, so the call needs transaction.atomic() around it")
         if _callers_blocks() and not _is_in_commit_hook():
             raise cannot_join("async code can't join the atomic block around it, so use: await sync_to_async(task.delay)()")
-        return None
+        if running_handler() and not _is_in_commit_hook():
+            raise cannot_join("it would commit before the handler does, so it needs `with tasks_in(...):` and the handler's connection")
+        return partial(_store_alone, self._alias)
 
     def has_transaction(self) -> bool:
         return self._alias in connections and is_in_own_atomic(connections[self._alias])
 
-    def given(self, connection: Any) -> Join | None:
+    def given(self, connection: Any) -> Join:
         adapter = sync_adapter_for(connection)
         if isinstance(adapter, Driver):
             return partial(join_connection, configured_outbox(self._alias), connection)
         if not adapter.has_begun():
             if _is_in_commit_hook():
-                return None
+                return partial(_store_alone, connection.alias)
             raise cannot_join(f"the database {connection.alias!r} has no atomic block open")
         if connection.needs_rollback or has_failed(connection.connection):
             raise cannot_join(FAILED)
         return lambda task: join_connection(configured_outbox(connection.alias), connection, task)
+
+
+def _store_alone(alias: str, task: Task) -> None:
+    try:
+        with transaction.atomic(alias):
+            join_connection(configured_outbox(alias), connections[alias], task)
+    except SynchronousOnlyOperation:  # Async code waits for a thread, as it would for the broker.
+        with ThreadPoolExecutor(1) as thread:
+            stored = thread.submit(copy_context().run, _store_alone, alias, task)
+            thread.submit(connections.close_all)
+        stored.result()
 
 
 @cache

@@ -1,7 +1,6 @@
 """Puts a task into the SQLAlchemy transaction that `tasks_in` names."""
 
 import sys
-from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -14,31 +13,30 @@ from .._adapters.sqlalchemy import flush, mark_changed_for_zope
 from .._adapters.sqlalchemy_binds import writer_of
 from .._adapters.sqlalchemy_close import watch_close
 from .._adapters.sqlalchemy_events import follow_transactions, hand_to_connections, write_task
-from .._adapters.sqlalchemy_transactions import JoinedTask, Owner, latest, level_of, session_of, top_of
+from .._adapters.sqlalchemy_transactions import JoinedTask, Owner, follows_commit, latest, level_of, session_of, top_of
+from .._handling import running_handler
 from .._outbox import Outbox
 from .._scopes import current_caller
 from ._task import FAILED, Join, Task, cannot_join, join_connection
 
+_AFTER_COMMIT = (
+    "it follows the session's commit, so a crash or the next rollback would lose it. Send it before that commit, for example by "
+    "changing commit() to flush(). If it belongs to a later change or to none, send it after that change or in a session.begin() block"
+)
+
 
 class SqlAlchemyDatabase:
-    needs_opt_in = True
-
-    def __init__(self, engines: Iterable[Any], outbox: Outbox) -> None:
-        self._engines = [getattr(engine, "sync_engine", engine) for engine in engines]
-        if not self._engines or not all(isinstance(engine, Engine) for engine in self._engines):
-            raise TypeError("use_sqlalchemy needs the Engine or AsyncEngine of the outbox's database")
+    def __init__(self, outbox: Outbox) -> None:
         if not isinstance(outbox, Outbox):
             raise TypeError("outbox must be an Outbox, also for an async engine")
         self._outbox = outbox
         follow_transactions()
 
-    def find(self) -> Join | None:
+    def find(self) -> Join:
         raise cannot_join("it has use_outbox=True, so it needs `with tasks_in(session):` around its call, in the same thread")
 
     def has_transaction(self) -> bool:
-        pools = [engine.pool for engine in self._engines]  # execution_options() copies an engine, but shares its pool.
-        connections = [it for key in latest.keyrefs() if isinstance(it := key(), Connection) and it.engine.pool in pools]
-        return any(latest[it].state == "open" and latest[it].opener() is current_caller() for it in connections)
+        return any(latest[it].state == "open" and latest[it].opener() is current_caller() for key in latest.keyrefs() if (it := key()))
 
     def given(self, connection: Any) -> Join:
         owner = connection() if hasattr(connection, "registry") else connection  # A scoped session returns its session.
@@ -56,19 +54,24 @@ def _join(outbox: Outbox, owner: Owner, task: Task) -> None:
         return
 
     _require_usable(owner, bind)
+    handling, is_after_commit = running_handler(), follows_commit(owner)
+    if is_after_commit and not (handling and bind is handling.connection):  # A handler's commit was only a savepoint.
+        raise cannot_join(_AFTER_COMMIT)
     if _needs_await(bind):  # `delay` can't await.
         if not owner.in_transaction():
             owner.begin()
-            latest[owner].is_exclusive = False  # As if a statement had begun it
+            latest[owner].is_exclusive, latest[owner].follows_commit = False, is_after_commit  # As if a statement had begun it
         level_of(owner).waiting_tasks.append(replace(joined, bind=None if owner is bind else bind))
         hand_to_connections(level_of(owner))
-        return
-    # With commit order, a group's lock must come after the row locks, or it could deadlock.
-    # Without a group, a flush could only hurt, because a new row may lack the task's id.
-    if task.messages[0].message_group is not None:
-        flush(owner)
-    write_task(owner.connection(bind_arguments={"bind": bind}) if isinstance(owner, Session) else owner, joined)
-    mark_changed_for_zope(owner)
+    else:
+        # With commit order, a group's lock must come after the row locks, or it could deadlock.
+        # Without a group, a flush could only hurt, because a new row may lack the task's id.
+        if task.messages[0].message_group is not None:
+            flush(owner)
+        write_task(owner.connection(bind_arguments={"bind": bind}) if isinstance(owner, Session) else owner, joined)
+        mark_changed_for_zope(owner)
+    if is_after_commit and handling:
+        handling.tasks_of_commits.append(joined)
 
 
 def _require_usable(owner: Owner, bind: Engine | Connection) -> None:
