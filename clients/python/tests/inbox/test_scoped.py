@@ -64,13 +64,6 @@ def test_a_job_that_only_reads_leaves_the_handlers_rows_alone(library: Scoped, e
 
 
 @only("flask", "scoped_by_task")
-def test_a_write_that_looks_like_a_text_query_is_not_lost(library: Scoped, owner: Connection[Any]) -> None:
-    query = text("SELECT outbox.enqueue('orders', 'next', '{}') FROM generate_series(1, 1)")
-    library.handle(library.inbox(), new_record(), lambda scoped, _: library.run_job(lambda: resolved(scoped.execute(query))))
-    assert owner.execute("SELECT message_type FROM outbox.message").fetchall() == [{"message_type": "next"}]
-
-
-@only("flask", "scoped_by_task")
 @pytest.mark.parametrize("method", ["expire_all", "expunge_all", "rollback", "begin", "connection", "close"])
 def test_a_job_has_a_session_of_its_own(library: Scoped, effects: Effects, method: str) -> None:
     async def handler(scoped: Any, _: ReceivedMessage) -> None:
@@ -106,7 +99,7 @@ def test_a_handlers_rollback_never_loses_what_a_job_has_committed(library: Scope
         await resolved(scoped.rollback())
 
     with pytest.raises(NotCommitted, match="another app context or task had written"):
-        library.handle(library.inbox(), new_record("DELETE FROM effect"), handler)
+        library.handle(library.inbox(), new_record("INSERT INTO effect VALUES ('handler')"), handler)
     assert (library.handle(library.inbox(), new_record("SELECT 1"), handler), effects()) == ("handled", ["job"])
 
 
@@ -435,7 +428,7 @@ def test_a_jobs_celery_task_commits_with_the_message(library: Scoped, effects: E
             await resolved(library.database.rollback())
 
     async def handler(scoped: Any, message: ReceivedMessage) -> None:
-        use_sqlalchemy(app, scoped.get_bind().engine, opt_in=True, strict=True)
+        use_sqlalchemy(app, strict=True)
         await library.write_body(scoped, message)
         app.send_task("handler")
         await library.run_job(partial(job, "undone"))

@@ -60,13 +60,13 @@ def test_a_job_that_raises_never_undoes_an_inner_jobs_commit_nor_keeps_a_functio
 
 @only("flask", "scoped_by_task")
 @pytest.mark.parametrize(("query", "expected"), [("SELECT 1", ["report"]), (ENQUEUES, [])])
-def test_a_job_that_raises_keeps_its_celery_task_unless_it_may_have_written(
+def test_a_job_that_raises_keeps_its_celery_task_unless_it_has_written(
     library: Scoped, effects: Effects, query: str, expected: list[str]
 ) -> None:
     with Celery(broker="memory://", set_as_current=False) as app, tasks_in(library.database):
         outcome = handle_job_that_raises(
             library,
-            lambda: use_sqlalchemy(app, library.database.get_bind().engine, opt_in=True, strict=True),
+            lambda: use_sqlalchemy(app, strict=True),
             partial(library.execute, library.database, query),
             lambda: app.send_task("report"),
         )

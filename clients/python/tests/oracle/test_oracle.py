@@ -59,7 +59,9 @@ def test_a_handler_does_what_it_would_do_without_an_inbox(name: str, url: str, o
                 alone, with_inbox = outcome_of(setup, handler, has_inbox=False), outcome_of(setup, handler, has_inbox=True)
             except Exception as error:
                 raise AssertionError(f"seed {seed} could not be run:\n{handler}") from error
-            if unlisted := [it.what for it in Comparison(handler, alone, with_inbox).differences() if it.line is None]:
+            if unlisted := [
+                it.what for it in Comparison(handler, alone, with_inbox, is_scoped=setup.has_jobs).differences() if it.line is None
+            ]:
                 failures.append(f"seed {seed}: {'; '.join(unlisted)}\n{handler}")
             n_acknowledged += with_inbox.error is None
     if failures:
@@ -72,11 +74,12 @@ def test_a_handler_does_what_it_would_do_without_an_inbox(name: str, url: str, o
 def test_the_oracle_excuses_exactly_the_closes_that_the_inbox_refuses(name: str, url: str) -> None:
     """A random handler always reads with `text()` before it closes its session, so these are written by hand."""
     with closing(SETUPS[name](url)) as setup:
-        for action, is_refused in {"commit": False, "count": False, "read": True, "read the clock": True, "add": True}.items():
+        reads = dict.fromkeys(["read", "read the clock"], not setup.has_jobs)  # For a scoped session, Postgres says that they are reads.
+        for action, is_refused in {"commit": False, "count": False, **reads, "add": True}.items():
             handler = Job("h", [Step("h.0", action), Step("h.1", "close")], "commit")
             error = Run(setup, has_inbox=True).handle(handler).error
             assert (str(error) if error else None) == (CLOSED if is_refused else None), action
-            (refusal,) = Comparison(handler, Outcome(), Outcome(NotCommitted(CLOSED))).differences()
+            (refusal,) = Comparison(handler, Outcome(), Outcome(NotCommitted(CLOSED)), is_scoped=setup.has_jobs).differences()
             assert refusal.line == (Line.CLOSING if is_refused else None), action
 
 
