@@ -195,6 +195,12 @@ def test_pyramids_transaction_manager_commits_a_message_that_is_the_only_write(o
     assert_enqueued(owner)
 
 
+def test_a_zope_without_its_private_field_fails_loudly(outbox: Outbox, engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("zope.sqlalchemy.datamanager._SESSION_STATE")
+    with Session(engine) as session, pytest.raises(AttributeError, match="_SESSION_STATE"):
+        outbox.enqueue(session, "orders", "t", {})
+
+
 def test_the_readmes_only_example_sends_the_orders_id(engine: Engine, owner: Any) -> None:
     ((_, code),) = blocks((CHECKOUT / "clients/python/README.md").read_text("utf-8"))
     exec(code, {"engine": engine, "order": Order()})

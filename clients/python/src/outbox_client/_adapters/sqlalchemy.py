@@ -43,7 +43,7 @@ def flush(session: object) -> None:
 def mark_changed_for_zope(session: object) -> None:
     """Pyramid's transaction manager commits only a session that it has seen change. Only a private field lists its sessions."""
     zope = sys.modules.get("zope.sqlalchemy.datamanager")
-    if zope and getattr(zope, "_SESSION_STATE", {}).get(session) == zope.STATUS_ACTIVE:
+    if zope and zope._SESSION_STATE.get(session) == zope.STATUS_ACTIVE:
         zope.mark_changed(session)
 
 
