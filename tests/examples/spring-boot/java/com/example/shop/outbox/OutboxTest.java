@@ -8,10 +8,13 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.Executors;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.context.ApplicationEvent;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.PayloadApplicationEvent;
+import org.springframework.context.event.SimpleApplicationEventMulticaster;
 import org.springframework.test.context.event.ApplicationEvents;
 import org.springframework.test.context.event.RecordApplicationEvents;
 import org.springframework.transaction.IllegalTransactionStateException;
@@ -89,6 +92,42 @@ class OutboxTest extends DatabaseTest {
 
     assertThatThrownBy(this::enqueue).isInstanceOf(REFUSAL);
     assertThatThrownBy(() -> context.publishEvent(event)).isInstanceOf(REFUSAL);
+  }
+
+  @Test
+  void anEventStaysInItsTransactionIfTheMulticasterHasAnExecutor() {
+    var event = new Order.Shipped(UUID.randomUUID());
+    var multicaster = context.getBean(SimpleApplicationEventMulticaster.class);
+
+    try (var executor = Executors.newSingleThreadExecutor()) {
+      multicaster.setTaskExecutor(executor);
+      inTransaction(() -> context.publishEvent(event));
+      assertThatThrownBy(() -> context.publishEvent(event)).isInstanceOf(REFUSAL);
+    } finally {
+      multicaster.setTaskExecutor(null);
+    }
+
+    assertThat(message()).containsEntry("message_type", "order.shipped.v1");
+  }
+
+  @Test
+  void anEventMayExtendApplicationEvent() {
+    class Noted extends ApplicationEvent implements Outbox.Event {
+      private static final long serialVersionUID = 1;
+
+      Noted() {
+        super("a test");
+      }
+
+      @Override
+      public Outbox.Message toMessage() {
+        return new Outbox.Message("orders", "note", Map.of());
+      }
+    }
+
+    inTransaction(() -> context.publishEvent(new Noted()));
+
+    assertThat(message()).containsEntry("message_type", "note");
   }
 
   @Test

@@ -15,9 +15,12 @@ import java.time.Duration;
 import java.util.*;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.context.ApplicationEvent;
 import org.springframework.context.ApplicationEventPublisher;
+import org.springframework.context.ApplicationListener;
+import org.springframework.context.PayloadApplicationEvent;
 import org.springframework.context.annotation.Lazy;
-import org.springframework.context.event.EventListener;
 import org.springframework.core.io.InputStreamSource;
 import org.springframework.core.io.buffer.DataBuffer;
 import org.springframework.jdbc.core.simple.JdbcClient;
@@ -100,9 +103,28 @@ public class Outbox {
         .single();
   }
 
-  @EventListener // A @TransactionalEventListener would drop an event that has no transaction.
-  void on(Event event) {
-    enqueue(event.toMessage());
+  /** An @EventListener would leave the transaction if Spring's multicaster has an executor. */
+  @Component
+  static class Listener implements ApplicationListener<ApplicationEvent> {
+    private final ObjectProvider<Outbox> outbox; // An event may come before the DataSource exists.
+
+    Listener(ObjectProvider<Outbox> outbox) {
+      this.outbox = outbox;
+    }
+
+    @Override
+    public void onApplicationEvent(ApplicationEvent published) {
+      Object payload =
+          published instanceof PayloadApplicationEvent<?> holder ? holder.getPayload() : published;
+      if (payload instanceof Event event) {
+        outbox.getObject().enqueue(event.toMessage());
+      }
+    }
+
+    @Override
+    public boolean supportsAsyncExecution() {
+      return false;
+    }
   }
 
   /** A domain event that is enqueued when it is published. */
