@@ -5,11 +5,11 @@ import { type MessageOf, toArguments } from "./message.js";
 import { refuseUnknownOptions } from "./options.js";
 import { schemaName } from "./schema-name.js";
 import { type Source, wakeBody } from "./source.js";
-import { cancel, enqueue, enqueueMany, inboxRow, type MessageRef, receive, reschedule } from "./statements.js";
+import { cancel, enqueue, enqueueMany, type MessageRef, receive, reschedule } from "./statements.js";
 import { activeTrace } from "./trace.js";
 import { transact } from "./transaction/begin.js";
 import { call, type Run } from "./transaction/call.js";
-import { refuseSecondReceive } from "./transaction/handler-rules.js";
+import { nestIn } from "./transaction/savepoint.js";
 import { requireAwait } from "./transaction/unread-answer.js";
 import { type Logger, Waker, warn } from "./waker.js";
 
@@ -72,11 +72,17 @@ export class Outbox<Tx, Options = never, Events = unknown> {
 
   /**
    * Runs the work in a transaction of your library, with that library's options. It resolves only if Postgres has committed, and
-   * wakes the relay if needed. Inside another one or a handler on the same client, it is a savepoint, and refuses options.
+   * wakes the relay if needed. Inside another one or a handler on the same client, it throws: use `savepoint` there.
    */
   async transaction<T>(work: (tx: Tx) => Promise<T>, options?: Options): Promise<T> {
     if (typeof work !== "function") throw new TypeError("outbox.transaction takes a function, such as async (tx) => ..., and no array");
     return transact(this.adapter, "package", work, options);
+  }
+
+  /** Runs the work in a savepoint of `tx`. If the work fails, only that is undone. Otherwise it commits or rolls back with `tx`. */
+  async savepoint<T>(tx: Tx, work: (tx: Tx) => Promise<T>): Promise<T> {
+    if (typeof work !== "function") throw new TypeError("outbox.savepoint takes the open tx, and then a function such as async (tx) => ...");
+    return nestIn(this.adapter, tx, work);
   }
 
   /** Returns the row's id. If the destination already has this `messageId` and type, it adds nothing and returns the first id. */
@@ -113,9 +119,7 @@ export class Outbox<Tx, Options = never, Events = unknown> {
     const messageId = typeof message === "string" ? message : message?.inboxId;
     return requireAwait(tx, (onFirst) =>
       this.#call(tx, async (run) => {
-        const statement = receive(consumer, messageId);
-        refuseSecondReceive(this.adapter, tx, inboxRow(this.schema, statement));
-        const isFirst = (await run(statement)) === "true";
+        const isFirst = (await run(receive(consumer, messageId))) === "true";
         if (isFirst) onFirst();
         return isFirst;
       }),

@@ -50,11 +50,6 @@ export function receiveFor(consumer: string, messageId: string, keepDays: number
   return { sql, values: [...values, keepDays?.toString() ?? null, ...(limits ?? [])], expected };
 }
 
-/** Identifies the row that a statement of `receive` or `receiveFor` writes. */
-export function inboxRow(schema: string, { values: [consumer, messageId] }: Statement): string {
-  return JSON.stringify([schema, consumer, messageId?.toLowerCase()]);
-}
-
 function identify(message: MessageRef): string[] {
   if (typeof message === "object" && message) return [text("destination", message.destination), uuid("messageId", message.messageId)];
   if (!/^\d+$/.test(String(message))) throw new TypeError("pass the id that enqueue returned, or { destination, messageId }");

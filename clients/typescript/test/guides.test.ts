@@ -179,6 +179,16 @@ test("the guide for TypeScript works with Drizzle, after an earlier migration", 
     assert.equal((await wakes.receive())[0]?.Body, "wake");
   });
 
+  await t.test("its import skips a known order, and keeps the others with their messages", async () => {
+    await database.owner.query("TRUNCATE orders; DELETE FROM outbox.message");
+    const importing = `import { importOrders } from "./import.js";
+      const [a, b] = ["a", "b"].map((customer) => ({ id: crypto.randomUUID(), customer }));
+      importOrders([a, a, b]).then((skipped) => process.exit(skipped.join() === a.id ? 0 : 1));`;
+    writeFileSync(join(cwd, "src/importing.ts"), importing);
+    await run("tsx", ["src/importing.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl } });
+    assert.equal((await database.owner.query("SELECT FROM orders UNION ALL SELECT FROM outbox.message")).rowCount, 4);
+  });
+
   await t.test("its Lambda function fails if one message fails, and handles the others once", async () => {
     await database.owner.query("TRUNCATE receipts");
     writeFileSync(join(cwd, "src/invoke.ts"), INVOKE_CONSUMER);

@@ -1,6 +1,7 @@
 // Handlers with the usual mistakes, and correct ones that look like them.
 
 import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { after, describe, test } from "node:test";
@@ -9,7 +10,7 @@ import type { NodePgDatabase } from "drizzle-orm/node-postgres";
 import { pgTable, text } from "drizzle-orm/pg-core";
 import type { Knex } from "knex";
 import type { Kysely } from "kysely";
-import { type Handler, Inbox, NotInTransactionError, Outbox, SetupError } from "outbox-relay-client";
+import { type Handler, Inbox, NotInTransactionError, Outbox } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/pg";
 import { withRollback } from "outbox-relay-client/testing";
 import pg from "pg";
@@ -17,6 +18,7 @@ import type { Sql } from "postgres";
 import type { EntityManager } from "typeorm";
 import type { Prisma } from "./generated/client.js";
 import { buildersOf } from "./support/builders.js";
+import { messageOf } from "./support/cases.js";
 import { contextWith, createConsumerDatabase, REPORTING, recordingLogger, recordOf, swallow } from "./support/consumer.js";
 import { familyOf, libraries } from "./support/libraries.js";
 import { countingProxy } from "./support/network.js";
@@ -35,6 +37,9 @@ const note = pgTable("note", { text: text("text") });
 const ROW = { text: "; commit" };
 const NEVER_RAN = /never ran it/;
 const ENDS = /must not end its transaction/;
+const UNNAMED = /outbox\.savepoint\(tx, work\)/;
+const OTHER_TRANSACTION = { name: "NotInTransactionError", message: /in another transaction.*pass the handler's tx.*AsyncResource\.bind/ };
+const messages = () => database.column("SELECT payload AS text FROM outbox.message");
 
 /** By the library's family. Each correct handler adds ROW. */
 type Handlers<Tx = never> = { wrong: [RegExp, (tx: Tx) => unknown][]; correct: ((tx: Tx) => unknown)[] };
@@ -246,6 +251,7 @@ for (const [name, connect] of Object.entries(libraries)) {
       const { library, inbox, outbox, sql, log } = await database.consumer(t, connect, { poolSize: 2 });
       const handlers: Handler<unknown>[] = [
         (tx, message) => swallow(() => outbox.receive(tx, "billing", message)),
+        (tx, message) => swallow(() => outbox.savepoint(tx, (inner) => outbox.receive(inner, "billing", message))),
         (tx, message) => sql(tx)`SELECT outbox.receive('billing', ${message.inboxId}::text::uuid)::text`,
       ];
       for (const handler of handlers) {
@@ -254,21 +260,81 @@ for (const [name, connect] of Object.entries(libraries)) {
       }
       // This call would wait for its own handler's row.
       const inSecond: Handler<unknown> = (_, message) => library.ownTransaction((tx) => outbox.receive(tx, "billing", message));
-      await assert.rejects(inbox.handle(recordOf(), inSecond), SetupError);
+      await assert.rejects(inbox.handle(recordOf(), inSecond), OTHER_TRANSACTION);
       assert.equal(await inbox.handle(recordOf(), (tx, message) => outbox.receive(tx, "mail", message)), "handled");
     });
 
-    test("a transaction in a handler commits once, with the handler", async (t) => {
+    test("a savepoint in a handler commits once, with the handler", async (t) => {
       const { outbox, inbox, write, sql } = await database.consumer(t, connect);
       const record = recordOf();
-      const handler = async () => {
-        await swallow(() => outbox.transaction(async (tx) => write(tx, "undone").then(() => sql(tx)`SELECT 1 / 0`)));
-        await outbox.transaction((tx) => write(tx, "nested"));
+      const handler = async (outer: unknown) => {
+        await swallow(() => outbox.savepoint(outer, async (tx) => write(tx, "undone").then(() => sql(tx)`SELECT 1 / 0`)));
+        await outbox.savepoint(outer, (tx) => write(tx, "nested"));
       };
-      await assert.rejects(inbox.handle(record, () => handler().then(decline)), /declined/);
-      await assert.rejects(inbox.handle(record, () => outbox.transaction(async (tx) => sql(tx)`COMMIT`)), ENDS);
+      await assert.rejects(inbox.handle(record, (tx) => handler(tx).then(decline)), /declined/);
+      await assert.rejects(inbox.handle(record, (outer) => outbox.savepoint(outer, async (tx) => sql(tx)`COMMIT`)), ENDS);
       assert.deepEqual([await inbox.handle(record, handler), await inbox.handle(record, handler)], ["handled", "duplicate"]);
       assert.deepEqual(await database.effects(), ["nested"]);
+    });
+
+    test("the outbox in another transaction fails the message and leaves nothing, even if the error is caught", async (t) => {
+      const { library, outbox, inbox, write } = await database.consumer(t, connect, { poolSize: 2 });
+      const place = (tx: unknown, through = outbox) => write(tx, "order").then(() => through.enqueue(tx, messageOf()));
+      const services: [RegExp | object, () => Promise<unknown>][] = [
+        [UNNAMED, () => outbox.transaction(place)],
+        [OTHER_TRANSACTION, () => library.ownTransaction(place)],
+        [OTHER_TRANSACTION, () => library.ownTransaction((tx) => place(tx, outbox.forSource("acme")))],
+        [OTHER_TRANSACTION, () => library.ownTransaction((tx) => outbox.cancel(tx, "0"))],
+        [OTHER_TRANSACTION, () => library.ownTransaction((tx) => outbox.savepoint(tx, place))],
+        [OTHER_TRANSACTION, () => library.ownTransaction((tx) => library.createOutbox({}, tx).transaction(place))],
+      ];
+      for (const [error, service] of services) {
+        const handle = () => assert.rejects(inbox.handle(recordOf(), () => swallow(service)), error, String(service));
+        await handle();
+        await withRollback(outbox, handle);
+      }
+      assert.deepEqual([await database.effects(), await messages()], [[], []]);
+    });
+
+    test("beside a handler, reads, logs, other requests and a second client are not refused", async (t) => {
+      const { library, outbox, inbox, write, sql, savepoint } = await database.consumer(t, connect, { poolSize: 3 });
+      const second = await connect(database.applicationUrl, false, 1);
+      t.after(() => second.close());
+      const add = (payload: string, through = outbox) => (tx: unknown) => through.enqueue(tx, messageOf({ payload }));
+      const request = AsyncResource.bind(() => library.ownTransaction(add("bound job")));
+      const anotherRequest = new AsyncResource("another request");
+
+      await inbox.handle(recordOf(), async (tx) => {
+        await library.ownTransaction(async (other) => sql(other)`SELECT 1`);
+        await library.ownTransaction((other) => write(other, "log"));
+        await request();
+        // A shared queue runs a job that has its own tx in this handler's async context.
+        const unboundJob = AsyncResource.bind(add("job with tx"));
+        await anotherRequest.runInAsyncScope(() => outbox.transaction(unboundJob));
+        await second.createOutbox().transaction(add("second client", second.createOutbox()));
+        await second.ownTransaction(add("second client's own", second.createOutbox()));
+        await savepoint(tx, add("savepoint"));
+        await add("derived")(library.derive?.(tx) ?? tx);
+      });
+      assert.deepEqual(await messages(), ["bound job", "derived", "job with tx", "savepoint", "second client", "second client's own"]);
+      assert.deepEqual(await database.effects(), ["log"]);
+    });
+
+    test("after a refusal, the failure is recorded, and onError and the handler's timer may enqueue", async (t) => {
+      const { library, outbox, log } = await database.consumer(t, connect);
+      const add = (payload: string) => (tx: unknown) => outbox.enqueue(tx, messageOf({ payload }));
+      const addTwo = (who: string) => outbox.transaction(add(`${who} 1`)).then(() => library.ownTransaction(add(`${who} 2`)));
+      let timer = addTwo;
+      const handler = () => {
+        timer = AsyncResource.bind(addTwo);
+        return addTwo("handler");
+      };
+      await assert.rejects(new Inbox(outbox, "billing", { onError: () => addTwo("onError") }).handle(recordOf(), handler), UNNAMED);
+      await timer("timer");
+
+      assert.deepEqual(await messages(), ["onError 1", "onError 2", "timer 1", "timer 2"]);
+      assert.match(String(log[0]?.error), UNNAMED);
+      assert.deepEqual(await database.column("SELECT consumer AS text FROM outbox.failing"), ["billing"]);
     });
 
     test("a failed handler's slower branch can't commit beside the next delivery", async (t) => {
@@ -276,8 +342,8 @@ for (const [name, connect] of Object.entries(libraries)) {
       const record = recordOf();
       const api = new EventEmitter();
       let slower: Promise<unknown> | undefined;
-      const failing = () => {
-        slower = once(api, "answer").then(() => outbox.transaction((inner) => write(inner, "late")));
+      const failing = (tx: unknown) => {
+        slower = once(api, "answer").then(() => outbox.savepoint(tx, (inner) => write(inner, "late")));
         return Promise.all([slower, decline()]);
       };
       await assert.rejects(inbox.handle(record, failing), /declined/);
@@ -288,13 +354,16 @@ for (const [name, connect] of Object.entries(libraries)) {
     });
 
     test("after timeoutMs, a hung handler frees its message, and can't commit later", async (t) => {
-      const { outbox, inbox, write, sql } = await database.consumer(t, connect, { poolSize: 2 });
+      const { library, outbox, inbox, write, sql } = await database.consumer(t, connect, { poolSize: 2 });
       const [asleep, inPostgres] = [recordOf(), recordOf()];
       const alarm = new EventEmitter();
       let late: Promise<unknown> | undefined;
       const sleeper = async (tx: unknown) => {
         await write(tx, "half");
-        late = once(alarm, "ring").then(() => outbox.transaction((inner) => write(inner, "late")));
+        late = once(alarm, "ring").then(async () => {
+          await assert.rejects(library.ownTransaction((other) => outbox.enqueue(other, messageOf())), OTHER_TRANSACTION);
+          await outbox.transaction((inner) => write(inner, "late"));
+        });
         await late;
       };
       await inbox.handle(recordOf(), async () => {}); // Connecting takes none of the time below.
@@ -384,4 +453,21 @@ test("Postgres refuses a handler's COMMIT on a single client, and with an own ad
     await inbox.handle(record, () => client.query("INSERT INTO effect VALUES ('whole')"));
     assert.deepEqual(await database.effects(), ["whole"]);
   }
+});
+
+test("a handler may enqueue through an object for its transaction that the package has never seen", async (t) => {
+  const onKnex = await database.consumer(t, libraries.knex ?? assert.fail());
+  const onTypeorm = await database.consumer(t, libraries.TypeORM ?? assert.fail());
+  await onKnex.inbox.handle(recordOf(), async (tx) => {
+    const inner = await (tx as Knex.Transaction).transaction();
+    await onKnex.outbox.enqueue(inner, messageOf({ payload: "knex" }));
+    await onKnex.outbox.savepoint(inner, (innermost) => onKnex.outbox.enqueue(innermost, messageOf({ payload: "knex, nested" })));
+    await inner.commit();
+  });
+  await onTypeorm.inbox.handle(recordOf(), async (tx) => {
+    const { queryRunner = assert.fail(), connection } = tx as EntityManager;
+    await onTypeorm.outbox.enqueue(queryRunner.manager, messageOf({ payload: "runner's manager" }));
+    await onTypeorm.outbox.enqueue(connection.createEntityManager(queryRunner), messageOf({ payload: "new manager" }));
+  });
+  assert.deepEqual(await messages(), ["knex", "knex, nested", "new manager", "runner's manager"]);
 });

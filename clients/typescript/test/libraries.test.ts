@@ -15,6 +15,7 @@ import { NotInTransactionError, Outbox, SetupError } from "outbox-relay-client";
 import { createOutbox as forDrizzle } from "outbox-relay-client/drizzle";
 import { createOutbox as forKnex } from "outbox-relay-client/knex";
 import { createOutbox as forKysely } from "outbox-relay-client/kysely";
+import { installSql } from "outbox-relay-client/migrations";
 import { createOutbox as forPg } from "outbox-relay-client/pg";
 import { createOutbox as forPostgres } from "outbox-relay-client/postgres";
 import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
@@ -154,10 +155,10 @@ test("a single client refuses a second transaction while the first one's work ru
   for (const first of outboxes) {
     for (const second of outboxes) {
       const begin = () => second.transaction(async () => "nested");
-      await first.transaction(async () => {
+      await first.transaction(async (tx) => {
         await assert.rejects(elsewhere.runInAsyncScope(begin), /pass a Pool/);
-        if (first === second) assert.equal(await begin(), "nested");
-        else await assert.rejects(begin(), /pass a Pool/);
+        await assert.rejects(begin(), first === second ? /outbox\.savepoint/ : /pass a Pool/);
+        assert.equal(await first.savepoint(tx, async () => "nested"), "nested");
       });
     }
   }
@@ -174,20 +175,35 @@ test("a transaction on another client is no savepoint", async (t) => {
   assert(await hasNote("other client"));
 });
 
+test("a savepoint keeps a tenant's schema and source", async (t) => {
+  await database.owner.query(installSql({ schema: "acme" }));
+  const wakes: unknown[] = [];
+  const sqs = { send: async (command: object) => wakes.push(Reflect.get(command, "input").MessageBody) };
+  const outbox = forPg(database.owner, { wakeQueueUrl: "http://127.0.0.1/tenants", sqs });
+  const tenant = outbox.forSource("acme", { schema: "acme" });
+  t.after(() => database.owner.query("DROP SCHEMA acme CASCADE"));
+
+  await tenant.transaction((tx) => tenant.savepoint(tx, (inner) => tenant.enqueue(inner, messageOf({ payload: "of a tenant" }))));
+  await outbox.flush(60_000);
+  await assertEnqueued(tenant, { payload: "of a tenant" });
+  await assertNotEnqueued(outbox, { payload: "of a tenant" });
+  assert.deepEqual(wakes, ['{"source":"acme"}']);
+});
+
 test("a nested transaction that commits or rolls back by hand ends only itself", async (t) => {
   const knex = createKnex({ client: "pg", connection: database.ownerUrl });
   const sql = postgres(database.ownerUrl);
   t.after(() => Promise.all([knex.destroy(), sql.end()]));
   const [onKnex, onPostgres] = [forKnex(knex), forPostgres(sql)];
   const failing = onKnex.transaction(async (outer) => {
-    await assert.rejects(onKnex.transaction(async (trx) => trx.rollback()), /Transaction rejected/);
-    await onKnex.transaction(async (trx) => trx.commit());
+    await assert.rejects(onKnex.savepoint(outer, async (trx) => trx.rollback()), /Transaction rejected/);
+    await onKnex.savepoint(outer, async (trx) => trx.commit());
     await outer("note").insert({ text: "after both" });
     throw new Error("declined");
   });
   await assert.rejects(failing, /declined/);
   await onPostgres.transaction(async (outer) => {
-    await assert.rejects(onPostgres.transaction(async (tx) => tx.rollback()), /rolled back/);
+    await assert.rejects(onPostgres.savepoint(outer, async (tx) => tx.rollback()), /rolled back/);
     await outer`INSERT INTO note VALUES ('after a rollback')`;
   });
   assert.deepEqual([await hasNote("after both"), await hasNote("after a rollback")], [false, true]);
@@ -303,10 +319,10 @@ for (const event of ["unhandledRejection", "uncaughtException"]) {
       process.on("${event}", () => {});
       const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, allowExitOnIdle: true });
       const outbox = createOutbox(pool, { logger: { warn() {}, error() {} } });
-      const decline = () => outbox.transaction(() => Promise.reject(new Error("declined")));
-      const forget = async () => void decline();
+      const decline = (tx) => outbox.savepoint(tx, () => Promise.reject(new Error("declined")));
+      const forget = async (tx) => void decline(tx);
       const record = sqsRecord({ messageType: "t", payload: {} });
-      for (const handler of [forget, () => outbox.transaction(forget), () => decline().catch(() => {})]) {
+      for (const handler of [forget, (tx) => outbox.savepoint(tx, forget), (tx) => decline(tx).catch(() => {})]) {
         console.log(await new Inbox(outbox, "billing").handle(record, handler).catch((error) => error.message));
       }`;
     const output = await run("node", ["--input-type=module", "--eval", program], { env: { DATABASE_URL: database.ownerUrl } });

@@ -68,6 +68,25 @@ async function queueWith(t: TestContext, bodies: string[], { visibility = 600, f
 
 const refusal = (httpStatusCode: number, name: string) => Object.assign(new Error("token s3cret"), { name, $metadata: { httpStatusCode } });
 
+test("a worker that is started in a transaction's callback works during that transaction, and after its rollback", async (t) => {
+  const { inbox, outbox, write, log } = await database.consumer(t, onPg, { poolSize: 5 });
+  const queue = await queueWith(t, ["during"]);
+  const stop = new AbortController();
+  let working: Promise<void> | undefined;
+  t.after(() => stop.abort());
+  const failing = outbox.transaction(async () => {
+    working = inbox.work(queue.url, (tx, message) => write(tx, message.text()), { sqs: queue.client, signal: stop.signal });
+    await queue.has(0, 0);
+    throw new Error("declined");
+  });
+  await assert.rejects(failing, /declined/);
+  await queue.send("after");
+  await queue.has(0, 0);
+  stop.abort();
+  await working;
+  assert.deepEqual([await database.effects(), log.map(({ message }) => message)], [["after", "during"], ["worker started"]]);
+});
+
 describe("each library", { concurrency: 5 }, () => {
   for (const [name, connect] of Object.entries(libraries)) {
     test(`${name}: it deletes what is done, keeps what fails, and spends no delivery on a read-only database`, async (t) => {

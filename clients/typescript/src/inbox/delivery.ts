@@ -7,7 +7,7 @@ import { types } from "node:util";
 import { isSocketBroken, sqlState } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
-import { inboxRow, type Statement } from "../statements.js";
+import type { Statement } from "../statements.js";
 import { schedule, sleep } from "../timer.js";
 import { transact } from "../transaction/begin.js";
 import { call } from "../transaction/call.js";
@@ -241,9 +241,9 @@ export class Delivery<Tx, Options> {
   }
 
   async #handle(tx: Tx, handler: Work<Tx>): Promise<Result> {
-    const { library, schema, receive } = this.#plan;
+    const { library } = this.#plan;
     const scope = this.#scope as Scope;
-    scope.transaction.rules = new HandlerRules(scope, inboxRow(schema, receive()));
+    scope.transaction.rules = new HandlerRules(scope);
     // This takes the place of the first check. More follow only if the handler has left work running.
     const usualCheck = scope.check;
     scope.check = () => {

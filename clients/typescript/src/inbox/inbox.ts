@@ -10,7 +10,7 @@ import type { Outbox } from "../outbox.js";
 import { queryText } from "../result.js";
 import { receiveFor } from "../statements.js";
 import { inTraceOf } from "../trace.js";
-import { scopeOf } from "../transaction/lookup.js";
+import { runDetached, scopeOf } from "../transaction/lookup.js";
 import type { Library } from "../transaction/traits.js";
 import { runAlone } from "./alone.js";
 import { type Batch, BatchFailedError, type BatchResponse, batchOfQueue, batchOfQueueOrBus, type Counts, type Outcome, runBatch } from "./batch.js";
@@ -180,7 +180,7 @@ export class Inbox<Tx, Options = never, Received = unknown> {
         return "error" in attempt ? attempt.setback : "done";
       },
     };
-    await work(queueUrl, steps, settings).finally(() => this.#outbox.flush(FLUSH_MS));
+    await runDetached(() => work(queueUrl, steps, settings)).finally(() => this.#outbox.flush(FLUSH_MS));
   }
 
   /** Records a message that doesn't exist, and rolls that back. An empty transaction would pass on a read-only database. */

@@ -3,37 +3,35 @@
 import { NotInTransactionError, OutboxError, SetupError } from "../errors.js";
 import { confirmCanCommit, confirmCommitted } from "./confirm.js";
 import { enter } from "./handle.js";
-import { innermost, isDeepMock, register, scopeOf, scopesAround, scopesOn } from "./lookup.js";
+import { runningHandler } from "./handler-rules.js";
+import { isDeepMock, register, scopeOf, scopesAround, scopesOn } from "./lookup.js";
 import { inSavepoint, join } from "./savepoint.js";
 import { type BegunBy, Scope, Transaction } from "./scope.js";
 import type { Framework, Library, Work } from "./traits.js";
 
 const MOCKED = "the client runs no transaction: if it is a mock, use a test database, or stub the methods of the outbox or inbox";
 const ABANDONED =
-  "the transaction or handler that started this code was rolled back: if the code doesn't belong to that work, start it outside the callback";
+  "the transaction or handler that started this code was rolled back: " +
+  "if the code doesn't belong to that work, start it outside the callback, or wrap it in AsyncResource.bind there";
+const UNNAMED =
+  "outbox.transaction was called inside another transaction or a handler: pass its tx on, and call outbox.savepoint(tx, work) instead. " +
+  "If this is another request's job, wrap it in AsyncResource.bind before you queue it";
 const NESTED_OPTIONS = "a nested outbox.transaction is a savepoint, which takes no options: give them to the outermost transaction or the Inbox";
 
 /** The single connections on which a transaction of ours is beginning, open or ending. */
 const busy = new WeakSet<object>();
 
-/** Inside an open transaction, the work runs in a savepoint of it. */
+/** The work runs in a savepoint if the transaction of a test or a framework is open, or if the outbox was created on one. */
 export async function transact<Tx, Options, T>(library: Library<Tx, Options>, begunBy: BegunBy, work: Work<Tx, T>, options?: Options) {
   const client = library.db as Tx;
   if (isDeepMock(client)) throw new SetupError(MOCKED);
 
-  // Late work waits for the commit, so that it sees the committed rows, or learns of a failure.
-  for (const scope of scopesOn(library)) if (scope.committing) await scope.committing;
-
   // If the framework knew a test's transaction, code that lacks its own would pass.
   const framework = begunBy === "test" ? undefined : library.traits?.framework?.();
-  const outer = outerScope(library, framework);
-  if (outer) {
-    if (!outer.live?.isInTest) refuseOptions(options); // In production, this call would be the outermost.
-    return inSavepoint(library, outer, work);
-  }
-  if (library.inTransaction(client)) {
-    refuseOptions(options);
-    return join(library, client, work);
+  const outer = outerScope(library, begunBy, framework);
+  if (outer || library.inTransaction(client)) {
+    if (!outer?.live?.isInTest) refuseOptions(options); // In production, this call would be the outermost.
+    return outer ? inSavepoint(library, outer, work) : join(library, client, work);
   }
   const wrongClient = library.traits?.wrongClient?.();
   if (wrongClient) throw wrongClient;
@@ -45,14 +43,20 @@ export async function transact<Tx, Options, T>(library: Library<Tx, Options>, be
   return commit(library, begunBy, work, (body) => (framework ?? library).transaction(body, options));
 }
 
-/** The scope that the caller is in, or that the outbox was created on. It throws if a new transaction can't take its place. */
-function outerScope<Tx, Options>(library: Library<Tx, Options>, framework: Framework<Tx, Options> | undefined): Scope | undefined {
+/** The scope to nest in, if any. It throws if a new transaction can't begin either. */
+function outerScope<Tx, Options>(library: Library<Tx, Options>, begunBy: BegunBy, framework?: Framework<Tx, Options>): Scope | undefined {
   const around = scopesOn(library);
-  if (around.some((scope) => scope.isAbandoned || scope.refusesLateWork())) throw new NotInTransactionError(ABANDONED);
-  // The application's repositories follow the framework, which may have suspended our transaction.
-  if (framework) return scopeOf(framework.current);
-  const open = around.findLast((scope) => scope.live);
-  if (open) return innermost(open);
+  // With a framework, a slower branch would have joined the transaction in time, so it must not commit after the rollback.
+  const isLate = (scope: Scope) => scope.isAbandoned || (framework && scope.state === "undone" && !scope.isInTest);
+  if (around.some(isLate)) throw new NotInTransactionError(ABANDONED);
+  const handler = runningHandler(library);
+  // The application's repositories follow the framework, which may have suspended our transaction. It must not suspend a handler's.
+  const ofFramework = framework && scopeOf(framework.current);
+  if (ofFramework || (framework && !handler)) return ofFramework;
+  // Behind a shared queue, the async context may be another request's. So it only refuses, except in a test.
+  const open = around.findLast((scope) => scope.live)?.live;
+  if (open && (open.isInTest || begunBy === "test")) return open;
+  if (open) throw handler?.fail(new OutboxError(UNNAMED)) ?? new OutboxError(UNNAMED);
 
   const scope = scopeOf(library.db);
   const connection = library.traits?.onlyConnection;
@@ -71,8 +75,6 @@ async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<
   const around = scopesAround();
   const connection = library.traits?.onlyConnection;
   let scope: Scope | undefined;
-  let onOutcome = () => {};
-  const outcome = new Promise<void>((resolve) => (onOutcome = resolve));
   if (connection) busy.add(connection);
   try {
     const result = await new Promise<T>((resolve, reject) => {
@@ -81,7 +83,6 @@ async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<
         scope?.close();
         const transaction = new Transaction(library, begunBy);
         scope = new Scope(transaction);
-        transaction.outcome = outcome;
         transaction.isKnownOpen = library.traits !== undefined; // The package can't see an own adapter's statements.
         // On a single connection, the caller's next statement would join the transaction.
         if (!connection) transaction.giveUp = reject;
@@ -104,7 +105,5 @@ async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<
     throw error;
   } finally {
     if (connection) busy.delete(connection);
-    if (scope) scope.transaction.outcome = undefined;
-    onOutcome();
   }
 }

@@ -1,12 +1,13 @@
 // Runs one of the outbox's calls in the transaction that its caller means.
 
 import { types } from "node:util";
-import { translate } from "../database-errors.js";
+import { sqlState, translate } from "../database-errors.js";
 import { NotInTransactionError } from "../errors.js";
 import { UnreadableResultError } from "../result.js";
 import { render } from "../schema-name.js";
 import type { Statement } from "../statements.js";
 import { runInTransaction } from "./confirm.js";
+import { runningHandler } from "./handler-rules.js";
 import { scopeOf, scopesAround, scopesOn } from "./lookup.js";
 import { type Scope, Transaction } from "./scope.js";
 import type { Library } from "./traits.js";
@@ -15,12 +16,16 @@ export type Run = <Result extends string = string>(statement: Statement) => Prom
 /** Called if the relay needs a wake. `afterCommit` returns false if the package can't see this transaction's commit. */
 type OnDue = (afterCommit: (wake: () => void) => boolean) => void;
 
+const OTHER_TRANSACTION =
+  "a handler called the outbox in another transaction, which would commit at each delivery: pass the handler's tx. " +
+  "If this is another request's job, wrap it in AsyncResource.bind before you queue it";
+
 /** The application's own transactions, by the library's object. */
 const known = new WeakMap<object, Transaction>();
 
 /** `body` must be an async function that awaits nothing before `run`, so that calls reach Postgres in the order they were made. */
 export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, body: (run: Run) => Promise<T>, onDue?: OnDue): Promise<T> {
-  const meant = scopeOf(given) ?? abandonedScope(library);
+  const meant = scopeMeant(library, given);
   const scope = meant?.live;
   const tx = (meant ? scope?.tx : given) as Tx | undefined;
   if (tx == null || !library.inTransaction(tx)) return Promise.reject(library.traits?.wrongClient?.() ?? new NotInTransactionError());
@@ -28,16 +33,21 @@ export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, bod
     return Promise.reject(new NotInTransactionError("the first argument is the outbox's client, which is a transaction only in this test"));
   }
 
-  const transaction = scope?.transaction ?? ownTransaction(library, tx);
+  // A `tx` that the application began may be a savepoint of the handler. Postgres knows, because each call checks the transaction's id.
+  const handler = isOurs(scope) ? undefined : runningHandler(library);
+  const transaction = (handler ?? scope)?.transaction ?? ownTransaction(library, tx);
   const result = body(async (statement) => {
     try {
       const answer = await runInTransaction(library, tx, transaction, { ...statement, sql: render(statement.sql, schema) });
-      if (statement.needsWake?.test(answer)) onDue?.((wake) => afterCommit(library, tx, scope, wake));
+      if (statement.needsWake?.test(answer)) onDue?.((wake) => afterCommit(library, tx, handler ?? scope, wake));
       return answer as never;
     } catch (error) {
+      if (handler && error instanceof NotInTransactionError) throw handler.fail(new NotInTransactionError(OTHER_TRANSACTION));
       // Postgres has seen no error, but a commit could keep an inbox row whose work was never done.
       if (error instanceof UnreadableResultError) scope?.fail(error);
       transaction.lastFailure = translate(error, schema);
+      // A handler that has received its own message again might catch the error, and skip its work.
+      if (sqlState(error) === "OB004") transaction.activeRules?.scope.fail(transaction.lastFailure);
       throw transaction.lastFailure;
     }
   });
@@ -45,9 +55,9 @@ export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, bod
 }
 
 /** A framework's decorator joins our transaction. In a branch that outlives the rollback, it silently begins a new one instead. */
-function abandonedScope<Tx>(library: Library<Tx>): Scope | undefined {
+export function scopeMeant<Tx>(library: Library<Tx>, tx: Tx): Scope | undefined {
   const root = scopesOn(library).at(-1)?.root;
-  return root?.state === "undone" && library.traits?.framework?.() ? root : undefined;
+  return scopeOf(tx) ?? (root?.state === "undone" && isOurs(root) && library.traits?.framework?.() ? root : undefined);
 }
 
 /** An object that may serve many transactions has no lasting id. A framework's proxy is such an object. */
@@ -57,8 +67,9 @@ function ownTransaction<Tx>(library: Library<Tx>, tx: Tx & {}): Transaction {
   return transaction;
 }
 
+const isOurs = (scope: Scope | undefined) => scope !== undefined && scope.transaction.begunBy !== "application";
+
 function afterCommit<Tx>(library: Library<Tx>, tx: Tx, scope: Scope | undefined, wake: () => void): boolean {
-  const isOurs = (some: Scope | undefined) => some !== undefined && some.transaction.begunBy !== "application";
   if (!isOurs(scope) && library.traits?.afterCommit) {
     library.traits.afterCommit(tx, wake);
     return true;

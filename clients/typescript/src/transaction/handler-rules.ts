@@ -2,15 +2,15 @@
 //
 // - It must not end its transaction. Postgres refuses its COMMIT anyway, but its later writes would commit by themselves.
 // - It must run each write that it builds. Most libraries send nothing without an await, and the message would have no effect.
-// - It must not receive its own message again. That would look like a duplicate, and the handler would skip its work.
+// - It must not use the outbox in another transaction. That one would commit at each delivery.
 
-import { RECEIVED_AGAIN } from "../database-errors.js";
-import { OutboxError, SetupError } from "../errors.js";
-import { scopeOf, scopesOn } from "./lookup.js";
+import { OutboxError } from "../errors.js";
+import { scopesOn } from "./lookup.js";
 import { isPlainPromise } from "./own-statements.js";
 import { intercept, type Method } from "./proxy.js";
 import type { Rules, Scope } from "./scope.js";
 import { endsTransaction, isWriting, sqlOf } from "./sql-text.js";
+import type { Library } from "./traits.js";
 
 const MUST_NOT_END = "a handler must not end its transaction: return to commit, throw to roll back, or use a savepoint";
 const NEVER_RAN = "the handler built a write but never ran it: add the missing await or execute(), or build it only if it is needed";
@@ -28,10 +28,7 @@ interface Query {
 export class HandlerRules implements Rules {
   readonly #unusedWrites = new Set<Query>();
 
-  constructor(
-    readonly scope: Scope,
-    readonly inboxRow: string,
-  ) {
+  constructor(readonly scope: Scope) {
     scope.objections.push(() => (this.#unusedWrites.size > 0 ? new OutboxError(NEVER_RAN) : undefined));
   }
 
@@ -98,19 +95,15 @@ export class HandlerRules implements Rules {
   }
 
   #refuse(): never {
-    const error = new OutboxError(MUST_NOT_END);
-    this.scope.fail(error);
-    throw error;
+    throw this.scope.fail(new OutboxError(MUST_NOT_END));
   }
 }
 
-/** Postgres refuses this too, but only in the handler's transaction. In a second one, the call would wait for its own handler. */
-export function refuseSecondReceive(library: { db: unknown }, tx: unknown, inboxRow: string): void {
-  const handler = [scopeOf(tx), ...scopesOn(library)].map((scope) => scope?.transaction.activeRules).find((rules) => rules?.inboxRow === inboxRow);
-  if (!handler) return;
-  const error = new SetupError(RECEIVED_AGAIN);
-  handler.scope.fail(error);
-  throw error;
+/** The scope of the handler that has started the running code, until that handler ends. */
+export function runningHandler<Tx>(library: Library<Tx>): Scope | undefined {
+  const handler = scopesOn(library).find((scope) => scope.transaction.rules?.scope === scope && (scope.state === "open" || scope.isAbandoned));
+  // A framework joins the handler's transaction in production, but never a test's.
+  return handler?.transaction.begunBy === "test" && library.traits?.framework?.() ? undefined : handler;
 }
 
 /** `thenDoNothing` marks a step of Kysely's MERGE. */

@@ -32,6 +32,11 @@ export function runWithin<T>(around: Scope[], scope: Scope, work: () => T): T {
   return context.run([...around.filter((outer) => outer.live), scope], work);
 }
 
+/** Runs work that outlives its caller's transaction. It stays only in that of `withRollback`. */
+export function runDetached<T>(work: () => T): T {
+  return context.run(scopesAround().filter((scope) => scope.isInTest), work);
+}
+
 /** Until the transaction ends, the library's own object leads to it too. */
 export function register(scope: Scope, tx: unknown): void {
   byObject.set(tx, scope);

@@ -1,8 +1,9 @@
-// `outbox.transaction` inside a transaction that is already open.
+// Runs work in a savepoint of a transaction that is already open.
 
 import { NotInTransactionError, OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { queryText } from "../result.js";
+import { scopeMeant } from "./call.js";
 import { enter } from "./handle.js";
 import { scopesAround } from "./lookup.js";
 import { Scope, Transaction } from "./scope.js";
@@ -10,6 +11,14 @@ import type { Library, Work } from "./traits.js";
 
 /** The application's transactions that have a savepoint of ours. One object can stand for many of them, so the id is a key too. */
 const joined = new WeakMap<object, Map<string, Scope>>();
+
+/** Runs the work in a savepoint of `tx`, whoever began that transaction. */
+export function nestIn<Tx, T>(library: Library<Tx>, tx: Tx, work: Work<Tx, T>): Promise<T> {
+  const scope = scopeMeant(library, tx);
+  if (scope) return inSavepoint(library, scope, work);
+  if (tx == null || !library.inTransaction(tx)) throw new NotInTransactionError();
+  return join(library, tx, work);
+}
 
 /** Undoes only this work if it fails. */
 export function inSavepoint<Tx, T>(library: Library<Tx>, scope: Scope, work: Work<Tx, T>): Promise<T> {

@@ -8,16 +8,11 @@ import type { Role, StatementTraits } from "./roles.js";
 /** A transaction gives up after this many checks, if work that nobody awaits has used it during each. */
 const MOST_CHECKS = 100;
 
-/** How long the work that a rollback has left behind is refused, from its first attempt. */
-const REFUSAL_MS = 60_000;
-
 export type BegunBy = "package" | "test" | "application";
 
 /** Checks what an inbox's handler does in its scope. The checks throw. */
 export interface Rules {
   readonly scope: Scope;
-  /** Identifies the row that the inbox has written for the message. */
-  readonly inboxRow: string;
   checkSql(sql: string): void;
   /** Wraps the call of a method on the handle of `scope`. */
   checkCall(scope: Scope, name: string, args: unknown[], call: () => unknown): unknown;
@@ -46,8 +41,6 @@ export class Transaction {
   lastFailure: unknown;
   /** Rejects the caller's promise now. The rollback follows in the background. */
   giveUp: ((error: unknown) => void) | undefined;
-  /** Resolves once the package knows whether it has committed, and is undefined from then on. */
-  outcome: Promise<void> | undefined;
   /** The rules of its latest handler. A test's transaction can have several, one after the other. */
   rules: Rules | undefined;
 
@@ -107,7 +100,6 @@ export class Scope {
   /** The statements that are running, those of calls too. These promises never reject. */
   readonly #statements = new Set<Promise<unknown>>();
   #isWorking = false;
-  #firstRefusal: number | undefined;
   #finishing: Promise<unknown> | undefined;
   #fault: { error: unknown } | undefined;
   /** The error with which the work ended. It may come from another service than the database. */
@@ -140,21 +132,6 @@ export class Scope {
     return this.#isWorking && this.state === "undone" && !this.isRolledBackByHand;
   }
 
-  /** The transaction's outcome, if the work is done and the COMMIT is under way. */
-  get committing(): Promise<void> | undefined {
-    return !this.parent && !this.#isWorking && this.state === "kept" ? this.transaction.outcome : undefined;
-  }
-
-  /**
-   * After a rollback, a slower branch must not commit. But a timer or listener that the work created has the same async context for life,
-   * so the refusals end. They are timed from the first one, because a branch may come late, as after Lambda has frozen the process.
-   */
-  refusesLateWork(): boolean {
-    if (this.state !== "undone" || this.#isWorking || this.isInTest) return false;
-    this.#firstRefusal ??= performance.now();
-    return performance.now() - this.#firstRefusal < REFUSAL_MS;
-  }
-
   get root(): Scope {
     return this.parent?.root ?? this;
   }
@@ -163,10 +140,11 @@ export class Scope {
     return this === other || this.parent?.isWithin(other) === true;
   }
 
-  /** Makes the scope roll back at its end, even if the application catches the error. */
-  fail(error: unknown): void {
+  /** Makes the scope roll back at its end, even if the application catches the error. Returns the error, for throwing. */
+  fail(error: unknown): unknown {
     const scope = this.live;
     if (scope) scope.#fault ??= { error };
+    return error;
   }
 
   /** After a client's timeout, nobody knows whether the statement runs, and Postgres has not aborted the transaction. */

@@ -2,6 +2,7 @@
 
 import "reflect-metadata";
 import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
 import { type TestContext, test } from "node:test";
 import type { DynamicModule, Type } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
@@ -69,6 +70,7 @@ test("nestjs-cls commits the order and its message together, and then wakes", as
   await assertEnqueued(app.get(Outbox), { messageType: "order.placed.v1", payload: { id: 1, customer: "Zoë" } });
   assert.deepEqual(await counts(), { orders: 1, messages: 1, wakes: 1 });
 
+  await assert.rejects(new Inbox(outbox, "billing").handle(sqsRecord(message), place), /in another transaction/);
   await deliverThreeTimes(clsInboxProvider.useFactory(outbox, host), place);
   assert.deepEqual(await counts(), { orders: 2, messages: 2, wakes: 2 });
 });
@@ -123,4 +125,42 @@ test("typeorm-transactional does too, and never commits separately from outbox.t
 
   await outbox.transaction(() => assert.rejects(outbox.transaction(() => place().then(decline)), /declined/).then(place));
   assert.deepEqual(await counts(), { orders: 4, messages: 4, wakes: 4 });
+
+  await t.test("a handler can't leave its transaction", async () => {
+    const handleWith = (propagation: Propagation, work: () => Promise<unknown>) =>
+      inbox.handle(sqsRecord(message), () => runInTransaction(work, { propagation }).catch(() => {}));
+    await assert.rejects(handleWith(Propagation.REQUIRES_NEW, place), /in another transaction/);
+    await assert.rejects(handleWith(Propagation.NOT_SUPPORTED, () => outbox.transaction(place)), /inside another transaction or a handler/);
+    assert.deepEqual(await counts(), { orders: 4, messages: 4, wakes: 4 });
+  });
+
+  await t.test("late work is refused after a rollback, unless it was bound outside", async () => {
+    const placeNested = () => outbox.transaction(place);
+    const bound = AsyncResource.bind(placeNested);
+    let later = (work: () => Promise<unknown>) => work();
+    const declined = outbox.transaction(() => {
+      later = AsyncResource.bind(later);
+      return decline();
+    });
+    await assert.rejects(declined, /declined/);
+    await assert.rejects(later(placeNested), /was rolled back.*AsyncResource\.bind/);
+    await assert.rejects(later(() => runInTransaction(() => outbox.savepoint(db.manager, place))), NotInTransactionError);
+    await later(bound);
+    assert.deepEqual(await counts(), { orders: 5, messages: 5, wakes: 5 });
+  });
+
+  await t.test("a savepoint in the decorator's transaction undoes a decorated method, and its timer works later", async () => {
+    let timer = place;
+    await runInTransaction(async () => {
+      await assert.rejects(outbox.savepoint(db.manager, () => place().then(decline)), /declined/);
+      await outbox.savepoint(db.manager, async () => (timer = AsyncResource.bind(place)));
+    });
+    await timer();
+    assert.deepEqual(await counts(), { orders: 6, messages: 6, wakes: 6 });
+  });
+
+  await t.test("in withRollback, a handler may call a decorated method, which commits", async () => {
+    await withRollback(outbox, () => inbox.handle(sqsRecord(message), place));
+    assert.equal((await counts()).orders, 7);
+  });
 });

@@ -33,7 +33,7 @@ export function wakeCases(setup: Setup): void {
     const { outbox, sent } = watched();
     const rollback = outbox.transaction(async (tx) => {
       await outbox.enqueue(tx, messageOf());
-      await outbox.transaction((other) => outbox.cancel(other, "0"));
+      await outbox.savepoint(tx, (other) => outbox.cancel(other, "0"));
       throw new Declined();
     });
     await assert.rejects(rollback, Declined);
@@ -49,7 +49,7 @@ export function wakeCases(setup: Setup): void {
   test("the wake follows the commit of the call's own transaction, wherever the call is made", async () => {
     const { outbox, sent, warnings } = watched();
     await outbox.transaction(async (tx) => {
-      await outbox.transaction(() => outbox.enqueue(tx, messageOf()));
+      await outbox.savepoint(tx, () => outbox.enqueue(tx, messageOf()));
       assert.deepEqual(await sent(), []);
     });
     assert.deepEqual(await sent(), [1]);

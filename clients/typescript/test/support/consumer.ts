@@ -42,7 +42,7 @@ export async function createConsumerDatabase() {
       const sql = (tx: unknown) => library.byHand.bind(null, tx);
       const write = async (tx: unknown, text: string) => sql(tx)`INSERT INTO effect VALUES (${text}) RETURNING text`;
       const savepoint = (tx: unknown, work: (tx: unknown) => Promise<unknown>) =>
-        library.lacksSavepoints ? library.createOutbox({}, tx).transaction(work) : library.savepoint(tx, work);
+        library.lacksSavepoints ? outbox.savepoint(tx, work) : library.savepoint(tx, work);
       return { library, outbox, inbox: new Inbox(outbox, "billing", options), log: logger.lines, sql, write, savepoint };
     },
   };

@@ -103,7 +103,7 @@ export async function runPrograms(library: Library, outbox: Outbox<unknown, unkn
   async function runBlock(tx: unknown, scope: Scope, [block, ...steps]: Exclude<Step, string>): Promise<unknown> {
     const all = () => inOrder(tx, scope, steps);
     const branches = () => steps.map((step) => watch(inOrder(tx, scope, [step])));
-    const nestedOutbox = () => inScope((work) => library.createOutbox({}, tx).transaction(work), steps, scope);
+    const ourSavepoint = () => inScope((work) => outbox.savepoint(tx, work), steps, scope);
     switch (block) {
       case "parallel":
         return Promise.all(branches());
@@ -111,9 +111,9 @@ export async function runPrograms(library: Library, outbox: Outbox<unknown, unkn
         return Promise.race(branches());
       case "savepoint":
         // The package can't see a savepoint that is written in SQL, as the guide says.
-        return library.lacksSavepoints ? nestedOutbox() : inScope((work) => library.savepoint(tx, work), steps, scope);
+        return library.lacksSavepoints ? ourSavepoint() : inScope((work) => library.savepoint(tx, work), steps, scope);
       case "nestedOutbox":
-        return nestedOutbox();
+        return steps.length > 1 ? ourSavepoint() : inScope((work) => library.createOutbox({}, tx).transaction(work), steps, scope);
       case "derive":
         return inOrder(library.derive?.(tx) ?? tx, scope, steps);
       case "swallow":
