@@ -156,7 +156,7 @@ test("typeorm-transactional does too, and never commits separately from outbox.t
       await outbox.savepoint(db.manager, async () => (timer = AsyncResource.bind(place)));
     });
     await timer();
-    assert.deepEqual(await counts(), { orders: 6, messages: 6, wakes: 6 });
+    assert.deepEqual(await counts(), { orders: 6, messages: 6, wakes: 7 }); // The undone message leaves its wake.
   });
 
   await t.test("in withRollback, a handler may call a decorated method, which commits", async () => {
