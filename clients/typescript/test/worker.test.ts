@@ -178,9 +178,12 @@ test("messages that wait behind a slow handler go back to the queue", async (t) 
   const { inbox } = await database.consumer(t, onPg);
   const queue = await queueWith(t, range(40), { visibility: 8 });
   const { promise: gate, resolve: open } = Promise.withResolvers<void>();
-  let started = 0;
-  const handler = async () => (++started < queue.deliveries.length ? gate : undefined);
-  const script = () => waitUntil(async () => started < queue.deliveries.length && `${await queue.counts()}` === `${40 - started},1`);
+  let [started, isBlocked] = [0, false];
+  const handler = async () => {
+    isBlocked ||= ++started < queue.deliveries.length; // Others are waiting.
+    if (isBlocked) await gate;
+  };
+  const script = () => waitUntil(async () => isBlocked && `${await queue.counts()}` === `${40 - started},1`);
   await queue.work(inbox, handler, () => script().finally(open), { concurrency: 1 });
   assert(queue.calls.some(({ input }) => input.Entries?.[0]?.VisibilityTimeout === 0));
 });
