@@ -10,8 +10,8 @@ Public: [
 # Internal functions that must stay as they are, and the stored SQL that calls each.
 Kept:
   chosen_for: An `enqueue` of schema version 8 that waits for the upgrade's lock calls it afterwards.
-  holds_row_id: An `enqueue` of schema version 8 that waits for the upgrade's lock calls it afterwards. So does a switch-back of `sql/migrate-in` that was installed at that version.
-  ids_of: The functions that users install from `sql/migrate-in` call it, to recognise a repeated message id.
+  holds_row_id: An `enqueue` of schema version 8 that waits for the upgrade's lock calls it afterwards.
+  ids_of: Up to 0.12.0, a view replaced the table of another outbox. Its functions in users' databases call this.
   insert_message: An `enqueue` of schema version 18 to 24 that waits for the upgrade's lock calls it afterwards.
   is_plain_message: An `enqueue_many` of schema version 18 or 19 that waits for the upgrade's lock calls it afterwards.
   repeated_id: An `enqueue` of schema version 18 to 24 that waits for the upgrade's lock calls it afterwards.

@@ -4423,7 +4423,6 @@ COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is
 -- Functions that only an upgrade needs. A call that began before it keeps its old body, and that body names them.
 
 -- An enqueue of version 8 that waits for the upgrade's lock calls these two after the upgrade has committed.
--- A switch-back of sql/migrate-in that was installed at version 8 calls the first too.
 CREATE OR REPLACE FUNCTION outbox.holds_row_id(message_id uuid, id bigint) RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $function$

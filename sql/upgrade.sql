@@ -21,6 +21,7 @@ END
 $start$;
 
 \ir upgrade/check.sql
+\ir upgrade/open_views.sql
 
 -- From version 20 on, schema_version() fails in a schema that was renamed or copied, until a migration has repaired it.
 SELECT to_regprocedure('outbox.installed_version()') IS NULL AS is_before_20 \gset

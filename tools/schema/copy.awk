@@ -1,8 +1,9 @@
 # Prints an SQL file with fresh copies between its lines "-- begin FILE" and "-- end FILE".
 # With "-- begin FILE NAME...", it copies only those functions and views, each from its CREATE to the end of its COMMENT.
+# Of a statement DO $block$, it copies only the block.
 
 function copy_all(file,    line) {
-    while ((getline line < file) > 0) print line
+    while ((getline line < file) > 0) if (line !~ /^(DO [$]block[$]|[$]block[$];)$/) print line
     close(file)
 }
 

@@ -19,7 +19,7 @@ STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 # Other pages are for contributors, or mention every feature, and would crowd the search.
 SEARCHED = ["docs", "SECURITY.md", "examples"]
-FOR_USERS_TO_COPY = ["examples", "sql/migrate-in"]
+FOR_USERS_TO_COPY = ["examples", "sql/switch"]
 
 
 class Stage:

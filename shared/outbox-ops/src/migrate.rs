@@ -83,11 +83,7 @@ impl Migrate {
         if self.check {
             let pending = pending_migrations(client, schema).await?;
             let pending: Vec<_> = pending.into_iter().map(str::to_owned).collect();
-            let lacking = if pending.is_empty() {
-                lacking_in(client, schema).await?
-            } else {
-                Repairs::default()
-            };
+            let lacking = lacking_in(client, schema).await?;
             let missing = statements(&lacking);
             return Ok(Migrated::Checked { pending, missing, unrepaired: unrepaired(&lacking) });
         }

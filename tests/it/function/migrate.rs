@@ -11,6 +11,7 @@ use url::Url;
 
 use super::{MINUTE, PASSWORD, relay, with_password};
 use crate::database::pooler::PgBouncer;
+use crate::schema::switch::{POLLERS_TABLE, views};
 use crate::schema::upgrade::at_version;
 
 mod admission;
@@ -212,4 +213,15 @@ async fn an_index_build_outlasts_a_frozen_function_and_the_next_migrate_uses_it(
     migrate(&second).await.unwrap();
     assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, SCHEMA_VERSION);
     assert_eq!(db.value::<u32>("SELECT 'outbox.message_identity_idx'::regclass::oid").await, index);
+}
+
+#[tokio::test]
+async fn a_view_that_is_more_open_than_its_old_table_stops_a_deploy() {
+    for (db, code) in [(at_version(25).await, "migration"), (Database::fresh().await, "not_ready")]
+    {
+        views::switch_to_view(&db, views::RELEASE_0_12, "outbox_messages", POLLERS_TABLE).await;
+        db.run("GRANT SELECT ON outbox_messages TO PUBLIC").await;
+        let (admin, _secret) = admin(&db.url(), &db.url(), &[]).await;
+        assert_refused(deploy(&admin).await, code, "DROP VIEW public.outbox_messages");
+    }
 }

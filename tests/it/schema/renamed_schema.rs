@@ -306,7 +306,7 @@ async fn public_calls(db: &Database) -> Vec<(String, bool)> {
     let reference = page("sql/reference.yaml");
     let lists = Yaml::load_from_str(&reference).unwrap().remove(0);
     let names = lists["Public"].as_vec().unwrap().iter().map(|name| name.as_str().unwrap());
-    // The installed scripts of `sql/migrate-in` call `ids_of` directly.
+    // The functions in users' schema `migrate_in` call `ids_of` directly.
     let names: Vec<_> = names.filter(|name| *name != SELF_CONTAINED).chain(["ids_of"]).collect();
     let rows = db.client.query(include_str!("renamed_schema/calls.sql"), &[&names]).await.unwrap();
     assert!(rows.len() > 25, "found only {} calls", rows.len());

@@ -12,7 +12,7 @@ use crate::schema::installed::version;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::schema::repair::{self, Repairs};
 use crate::schema::script::{
-    CHECK_NAMES, FILES, INDEX_BUILDS, LOCK_TABLES, MOVES_PAYLOADS, PREPARE_SUBSCRIBER,
+    CHECK_NAMES, CHECK_VIEWS, FILES, INDEX_BUILDS, LOCK_TABLES, MOVES_PAYLOADS, PREPARE_SUBSCRIBER,
     USE_OWN_PAYLOADS, install_sql, upgrade_sql,
 };
 use crate::statement::{self, params};
@@ -107,7 +107,8 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
         let extra = extra_grants(found, schema);
         done.extra_grantees = extra.into_iter().map(|grants| grants.grantee).collect();
     } else if found < SCHEMA_VERSION {
-        let checked = client.batch_execute(&schema.render(CHECK_NAMES)).await;
+        let checked =
+            client.batch_execute(&schema.render(&[CHECK_NAMES, CHECK_VIEWS].concat())).await;
         checked.map_err(failed("cannot upgrade the outbox"))?;
         for (number, name) in pending(found) {
             let applied = apply(client, schema, number).await;
@@ -123,7 +124,22 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
         done.finished = true;
     }
     done.repaired = repair::repair(client, schema).await?;
+    done.repaired.left.extend(open_view(client, schema).await?);
     Ok(done)
+}
+
+/// The refusal of a view that is more open than the table it replaced. It stops an upgrade, but no
+/// repair, because converting the view needs an outbox that works.
+async fn open_view(client: &Client, schema: &Schema) -> Result<Option<String>, Error> {
+    let Err(error) = client.batch_execute(&schema.render(CHECK_VIEWS)).await else {
+        return Ok(None);
+    };
+    match error.as_db_error() {
+        Some(refusal) if *refusal.code() == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE => {
+            Ok(Some(format!("{}. {}", refusal.message(), refusal.hint().unwrap_or_default())))
+        }
+        _ => Err(error.into()),
+    }
 }
 
 fn failed(step: &str) -> impl FnOnce(tokio_postgres::Error) -> Error {
@@ -152,10 +168,14 @@ pub async fn pending_migrations(
     Ok(pending(version(client, schema).await?).map(|(_, name)| name).collect())
 }
 
-/// What [`bring_up_to_date`] would repair in an outbox without pending migrations. It changes
-/// nothing.
+/// What [`bring_up_to_date`] would repair or leave to a person. While migrations are pending, it
+/// lists no repairs. It changes nothing.
 pub async fn lacking_in(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
-    repair::needed(client, schema).await
+    let is_migrated = version(client, schema).await? >= SCHEMA_VERSION;
+    let mut lacking =
+        if is_migrated { repair::needed(client, schema).await? } else { Repairs::default() };
+    lacking.left.extend(open_view(client, schema).await?);
+    Ok(lacking)
 }
 
 /// The numbers and names of the migrations after that version.

@@ -69,6 +69,7 @@ pub(crate) const MOVES_PAYLOADS: i32 = 16;
 const LOCKS_INBOX: i32 = 23;
 
 pub(crate) const CHECK_NAMES: &str = script!("upgrade/check");
+pub(crate) const CHECK_VIEWS: &str = script!("upgrade/open_views");
 pub(crate) const USE_OWN_PAYLOADS: &str = script!("upgrade/own_payloads");
 pub(crate) const LOCK_TABLES: &str = script!("upgrade/lock");
 pub(crate) const RESTORE_LATE_BELOW: &str = script!("upgrade/late_below");
@@ -122,7 +123,8 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
         steps.insert(0, schema.render(&step));
     }
     if from < to && to == SCHEMA_VERSION {
-        steps.insert(0, schema.render(CHECK_NAMES));
+        let views = CHECK_VIEWS.replace("DO $block$", "").replace("$block$;", "");
+        steps.insert(0, schema.render(&[CHECK_NAMES, &views].concat()));
     }
     if from <= SUBSCRIBER_WAITS_AT && to == SCHEMA_VERSION {
         let is_waiting = format!("outbox.schema_version() = {SUBSCRIBER_WAITS_AT}");

@@ -44,7 +44,7 @@ async fn programs_of_version_25_are_served_and_keep_their_objects_and_privileges
     assert_eq!(db.value::<i32>("SELECT outbox.serves_since()").await, 25);
 }
 
-/// The views of `sql/migrate-in` in users' databases name every column.
+/// The view `migrate_in.message`, which users of 0.12.0 may have, names every column.
 #[tokio::test]
 async fn a_view_of_all_columns_of_the_messages_survives_the_upgrade() {
     let db = at_version(25).await;
