@@ -12,7 +12,7 @@ from django.db import DatabaseError, connections, transaction
 from kombu.transport.virtual import Channel
 from sqlalchemy import exc, text
 
-from outbox_client import NotInTransaction
+from outbox_client import NotCommitted, NotInTransaction
 from outbox_client.celery import tasks_in
 
 from ..clients import Undo
@@ -163,7 +163,7 @@ class SqlAlchemyRun(Run):
         self._rows_of_functions: set[int] = set()
 
     def _may_follow_commit(self) -> bool:
-        """A session refuses such a task. It doesn't know that a function has written since."""
+        """A session refuses such a task. It may not know that a function has written since."""
         rows = {row for level in self._levels for row in level.rows}
         return hasattr(self._owner, "add") and self._has_committed and rows <= self._rows_of_functions
 
@@ -177,14 +177,20 @@ class SqlAlchemyRun(Run):
         level, self._levels = self._levels[0], [Level()]
         if level.end == "committed":
             level.end = end
-        self._has_committed = method == "commit" or (self._has_committed and not self._has_begun())
+        self._has_committed = method == "commit" or (self._has_committed and self._rows_of_functions.issuperset(level.rows))
         await resolved(getattr(self._owner, method)())
 
     async def recover(self) -> None:
         await self._end("rollback", "rolled back")
 
     async def close(self) -> None:
-        await self._end("close", "closed")
+        rows = set(self._levels[0].rows)
+        try:
+            await self._end("close", "closed")
+        except NotCommitted:
+            assert rows
+            assert rows <= self._rows_of_functions, "only a function's write leaves a doubt"
+            await resolved(self._owner.close())
 
     async def step(self, kind: str, inner: list[Step]) -> None:
         match kind:

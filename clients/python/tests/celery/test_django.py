@@ -106,6 +106,28 @@ def test_a_commit_hook_sends_while_another_databases_block_is_open(database: Dja
     assert counts() == {"outbox": 1, "direct": 0}
 
 
+def test_a_commit_hooks_own_block_on_another_database_raises(database: DjangoClient, producer_url: str, counts: Counts) -> None:
+    def hook() -> None:
+        with other.transaction():
+            note.delay()
+
+    with closing(DjangoClient(producer_url, False)) as other, pytest.raises(NotInTransaction, match=other.alias), database.transaction():
+        transaction.on_commit(hook, using=database.alias)
+    assert counts() == {"outbox": 0, "direct": 0}
+
+
+def test_an_unknown_task_raises_in_any_block(app: Celery, database: DjangoClient, producer_url: str, counts: Counts) -> None:
+    async def view() -> None:
+        app.send_task("not imported")
+
+    use_django(app, using=database.alias, opt_in=True)
+    with closing(DjangoClient(producer_url, False)) as other:
+        for client, send in ((other, lambda: app.send_task("not imported")), (database, async_to_sync(view))):
+            with pytest.raises(NotInTransaction, match="doesn't know the task"), client.transaction():
+                send()
+    assert counts() == {"outbox": 0, "direct": 0}
+
+
 @pytest.mark.parametrize("run", [lambda main: asyncio.run(main()), lambda main: async_to_sync(main)()], ids=["asyncio", "async_to_sync"])
 def test_async_code_sends_while_another_consumer_is_inside_atomic(app: Celery, database: DjangoClient, counts: Counts, run: Any) -> None:
     is_inside, has_sent = threading.Event(), threading.Event()

@@ -126,14 +126,45 @@ def test_closing_sends_the_task_if_nothing_has_changed(library: Any, counts: Cou
     assert counts() == {"outbox": 0, "direct": 1}
 
 
-@pytest.mark.parametrize("write", NO_ROWS)
+UNSURE_WRITES = [
+    *NO_ROWS,
+    f"WITH new AS ({WRITE}) {NO_ROWS[0]}",
+    f"WITH gone AS ({NO_ROWS[1]}) SELECT count(*) FROM gone",
+    f"DO 'BEGIN {NO_ROWS[0]}; END'",
+    "SELECT celery_write(1)",
+    "SELECT celery_write(n) FROM generate_series(1, 2) AS n",
+]
+
+
+@pytest.mark.parametrize("write", UNSURE_WRITES)
 @pytest.mark.parametrize("is_task_first", [False, True])
-def test_closing_sends_the_task_after_a_write_that_matched_no_row(library: Any, counts: Counts, write: str, is_task_first: bool) -> None:
+def test_closing_raises_after_a_write_that_may_have_changed_no_row(library: Any, counts: Counts, write: str, is_task_first: bool) -> None:
     steps = [lambda: library.execute(write), lambda: library.execute("SELECT id FROM celery_order"), note.delay]
     for step in reversed(steps) if is_task_first else steps:
         step()
+    with pytest.raises(NotCommitted, match=rf"not sent: {note.name}\..*commit even if no row changed.*roll back"):
+        end(library, "close")
     end(library, "close")
-    assert counts() == {"outbox": 0, "direct": 1}
+    assert (counts(), library.engine.pool.checkedout()) == ({"outbox": 0, "direct": 0}, 0)
+
+
+@pytest.mark.parametrize("write", UNSURE_WRITES)
+def test_an_exception_drops_the_task_of_such_a_write_and_stays_itself(sessions: Any, engine: Engine, counts: Counts, write: str) -> None:
+    for opening in (sessions, engine.connect):
+        with pytest.raises(Undo), opening() as opened, tasks_in(opened):
+            opened.execute(text(write))
+            note.delay()
+            raise Undo
+    assert counts() == {"outbox": 0, "direct": 0}
+
+
+def test_closing_a_session_in_an_outer_transaction_raises_after_such_a_write(sessions: Any, engine: Engine, counts: Counts) -> None:
+    with engine.begin() as connection:
+        session = Session(connection, join_transaction_mode="create_savepoint")
+        with pytest.raises(NotCommitted, match="no row"), session, tasks_in(session):
+            session.execute(text(NO_ROWS[0]))
+            note.delay()
+    assert counts() == {"outbox": 0, "direct": 0}
 
 
 @pytest.mark.parametrize("steps", [[NO_ROWS[0], WRITE], [WRITE, NO_ROWS[0]], ["INSERT INTO celery_order (part_of) VALUES (1 / 0)"]])
@@ -146,21 +177,11 @@ def test_closing_drops_the_task_of_a_write_that_changed_a_row_or_failed(library:
     assert counts() == {"outbox": 0, "direct": 0}
 
 
-@pytest.mark.parametrize("query", ["SELECT celery_write(n) FROM generate_series(1, 2) AS n", f"WITH new AS ({WRITE}) {NO_ROWS[0]}"])
-def test_closing_raises_if_a_write_of_no_rows_may_hide_another(library: Any, counts: Counts, query: str) -> None:
-    library.execute(NO_ROWS[0])
-    library.execute(query)
-    note.delay()
-    with pytest.raises(NotCommitted, match="commit even if no row changed"):
-        end(library, "close")
-    end(library, "close")
-    assert (counts(), library.engine.pool.checkedout()) == ({"outbox": 0, "direct": 0}, 0)
-
-
 @only_sessions
-@pytest.mark.parametrize("then", [[], ["SELECT 1"], ["commit"], ["close"]], ids=str)
-def test_a_task_after_a_commit_raises(library: Any, counts: Counts, then: list[str]) -> None:
-    library.execute(WRITE)
+@pytest.mark.parametrize("then", [[], ["SELECT 1"], ["commit"], ["close"], ["SELECT 1", "rollback"]], ids=str)
+@pytest.mark.parametrize("write", [WRITE, "SELECT celery_write(1)"])
+def test_a_task_after_a_commit_raises(library: Any, counts: Counts, write: str, then: list[str]) -> None:
+    library.execute(write)
     end(library, "commit")
     for step in then:
         library.execute(step) if " " in step else end(library, step)
@@ -168,6 +189,24 @@ def test_a_task_after_a_commit_raises(library: Any, counts: Counts, then: list[s
         note.delay()
     end(library, "close")
     assert counts() == {"outbox": 0, "direct": 0}
+
+
+@only_sessions
+def test_after_a_commit_a_task_joins_a_functions_write(library: Any, counts: Counts) -> None:
+    for how in ("commit", "commit", "rollback"):
+        library.execute("SELECT celery_write(1)")
+        note.delay()
+        end(library, how)
+    assert counts() == {"outbox": 2, "direct": 0}
+
+
+def test_after_a_commit_a_function_that_only_reads_is_no_change(sessions: sessionmaker[Session]) -> None:
+    with sessions() as session, tasks_in(session):
+        session.execute(text(WRITE))
+        session.commit()
+        session.execute(text("SELECT now()"))
+        with pytest.raises(NotInTransaction, match="follows the session's commit"):
+            note.delay()
 
 
 @only_sessions
@@ -204,18 +243,10 @@ def test_a_change_that_was_rolled_back_with_its_savepoint_does_not_count(library
     assert counts() == {"outbox": 0, "direct": 1}
 
 
-@pytest.mark.parametrize(
-    "query",
-    [
-        "SELECT celery_write(1)",
-        "SELECT celery_write(n) FROM generate_series(1, 2) AS n",
-        "WITH due AS (SELECT id FROM celery_order FOR UPDATE) UPDATE celery_order SET part_of = 1 WHERE id IN (TABLE due)",
-    ],
-)
-def test_closing_drops_the_task_of_a_query_that_wrote(library: Any, owner: Any, counts: Counts, query: str) -> None:
+def test_closing_drops_the_task_of_a_with_query_that_wrote(library: Any, owner: Any, counts: Counts) -> None:
     owner.execute(WRITE)
     note.delay()
-    library.execute(query)
+    library.execute("WITH due AS (SELECT id FROM celery_order FOR UPDATE) UPDATE celery_order SET part_of = 1 WHERE id IN (TABLE due)")
     end(library, "close")
     assert counts() == {"outbox": 0, "direct": 0}
 

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any
 
 import pytest
+from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy.ext.asyncio import async_scoped_session
 
 from outbox_client import NotCommitted
@@ -20,6 +21,13 @@ from .test_scoped import service
 HIDDEN_WRITE = "SELECT outbox.enqueue('orders', 'hidden', '{}') FROM generate_series(1, 1)"
 WRITES = [HIDDEN_WRITE, "CREATE TEMPORARY TABLE scratch () ON COMMIT DROP"]
 NO_WRITES = ["SELECT now()", "SELECT FROM effect FOR UPDATE", "SELECT pg_advisory_xact_lock(1)", "DELETE FROM effect WHERE false"]
+FOREIGN_TABLE = """
+CREATE EXTENSION postgres_fdw;
+CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '{host}', port '{port}', dbname '{dbname}');
+CREATE USER MAPPING FOR PUBLIC SERVER far OPTIONS (user '{user}', password '{password}', password_required 'false');
+CREATE FOREIGN TABLE far_effect (name text) SERVER far OPTIONS (table_name 'effect');
+GRANT INSERT ON far_effect TO PUBLIC
+"""
 
 with_jobs = only("flask", "scoped_by_task")
 
@@ -65,6 +73,17 @@ def test_a_write_inside_a_query_ends_with_its_job(library: Scoped, effects: Effe
         await resolved(scoped.rollback())
 
     assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", expected)
+
+
+@only(*SCOPED)
+def test_a_foreign_tables_row_is_a_write(library: Scoped, owner: Any) -> None:
+    owner.execute(FOREIGN_TABLE.format(**conninfo_to_dict(owner.info.dsn), password=owner.info.password))
+    try:
+        job = partial(library.execute, library.database, "INSERT INTO far_effect VALUES ('far')")
+        with pytest.raises(NotCommitted, match="without a commit"):
+            library.handle(library.inbox(), new_record(), lambda *_: library.run_job(job))
+    finally:
+        owner.execute("DROP EXTENSION postgres_fdw CASCADE")
 
 
 @with_jobs

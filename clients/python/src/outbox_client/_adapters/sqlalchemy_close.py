@@ -11,7 +11,7 @@ from sqlalchemy.orm import Session
 from .._errors import NotCommitted
 from .._frames import is_called_from
 from .._statements import statement
-from .sqlalchemy_transactions import CHANGES, WRITES, Level, Transaction, has_changes, latest, top_of
+from .sqlalchemy_transactions import CHANGES, SURE_CHANGES, JoinedTask, Level, Owner, Transaction, has_changes, latest, session_of, top_of
 
 AFTER_COMMIT = (
     "the session committed its changes before this message was enqueued, and closing the session discards the message. "
@@ -36,7 +36,7 @@ def watch_close(session: Session, handled: BaseException | None) -> None:
 def _close(close: Callable[[], object], session: Session, handled: BaseException | None) -> object:
     if top_of(session):
         latest[session].is_closed_normally = sys.exc_info()[1] in (None, handled)
-        if has_changes(session, WRITES):  # It is about to forget those that it has not flushed.
+        if has_changes(session, SURE_CHANGES):  # It is about to forget those that it has not flushed.
             for level in filter(None, [top_of(session), *map(top_of, latest[session].connections)]):
                 level.work.add((None, "change"))
     return close()
@@ -47,6 +47,11 @@ def refuse_lost_messages(closed: Transaction) -> None:
     has_outer_transaction = any(connection.in_transaction() for connection in closed.connections)  # Its owner decides.
     if closed.is_closed_normally and has_only_messages and not has_outer_transaction:
         raise NotCommitted(f"a message was not stored: {AFTER_COMMIT}")
+    if closed.is_closed_normally and closed.doubtful_tasks and not closed.kinds() & SURE_CHANGES:
+        raise NotCommitted(
+            f"these tasks were not sent: {', '.join(task.name for task in closed.doubtful_tasks)}. Their transaction was closed after "
+            "a write that may have changed no row. To send them, commit even if no row changed. To drop them, roll back"
+        )
 
 
 def is_rolling_back() -> bool:
@@ -54,18 +59,22 @@ def is_rolling_back() -> bool:
     return is_called_from("sqlalchemy", "rollback")
 
 
-def is_unchanged(level: Level) -> bool:
-    """Whether closing discards nothing but tasks, as far as the statements show."""
-    return not level.kinds() & {*WRITES, "message"}
+def surviving_tasks(owner: Owner, closed: Level, may_have_written: Callable[[], bool] = bool) -> list[JoinedTask]:
+    """A task outlives the close of a transaction or savepoint that has run no write."""
+    tasks = closed.written_tasks + closed.waiting_tasks
+    if not tasks or closed.kinds() & {*SURE_CHANGES, "message"}:
+        return []
+    if "other" in closed.kinds() or may_have_written():
+        latest[session_of(owner) or owner].doubtful_tasks += tasks
+        return []
+    return tasks
 
 
 def has_written(connection: Connection) -> bool:
     """Only Postgres knows whether a query has written."""
-    if "no rows" in (kinds := latest[connection].kinds()):  # That write has left a lock too. `Transaction.send_directly` checks this case.
-        return False
     try:
         with closing(connection.connection.cursor()) as cursor:
             cursor.execute(statement("written_tables", {}, "", "percent")[0])
             return bool(cursor.fetchall())
     except Exception:  # The transaction has failed, or the connection is lost.
-        return "function" in kinds
+        return "function" in latest[connection].kinds()

@@ -8,6 +8,7 @@ The listeners serve four purposes:
 - They write the Celery tasks that wait for a statement, and send those of a transaction that is closed without a change.
 """
 
+import sys
 import threading
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
@@ -24,11 +25,10 @@ from .._scopes import current_caller, stack_of
 from .._wake import Waker
 from .base import has_failed
 from .sqlalchemy_binds import WHAT_TO_PASS
-from .sqlalchemy_close import has_written, is_rolling_back, is_unchanged, refuse_lost_messages
+from .sqlalchemy_close import has_written, is_rolling_back, refuse_lost_messages, surviving_tasks
 from .sqlalchemy_transactions import (
     CHANGES,
     KIND_OPTION,
-    MAY_HIDE_WRITE,
     JoinedTask,
     Level,
     Owner,
@@ -139,12 +139,13 @@ def _session_ended(session: Session, transaction: SessionTransaction) -> None:
         _end_savepoint(session, is_kept=level.state == "kept")
         hand_to_connections(level_of(session))
     elif level and transaction.parent is None and (ended := _end(session, is_kept=level.state == "kept")):
+        tasks = ended.waiting_tasks if ended.state == "kept" else surviving_tasks(session, ended)
         refuse_lost_messages(ended)
-        for task in ended.waiting_tasks if ended.state == "kept" or is_unchanged(ended) else ():
+        for task in tasks:
             if isinstance(task.bind, Connection) and task.bind.in_transaction():  # The outer transaction decides.
                 level_of(task.bind).waiting_tasks.append(task)
             else:
-                ended.send_directly(task)
+                task.send_directly()
 
 
 def _connection_executes(connection: Connection, _cursor: object, statement: str, _values: object, context: Any, _is_many: bool) -> None:
@@ -154,15 +155,13 @@ def _connection_executes(connection: Connection, _cursor: object, statement: str
     kind = "message" if own_kind == "change" else own_kind or kind_of(statement)
     for work in _work_of(connection):
         work.add((connection.engine, "attempt" if kind == "change" else kind))
-        if not own_kind and MAY_HIDE_WRITE.search(statement):
-            work.add((connection.engine, "call"))
 
 
 def _connection_executed(connection: Connection, cursor: Any, *_: object) -> None:
     for work in _work_of(connection):
         if (connection.engine, "attempt") in work:
             work.remove((connection.engine, "attempt"))
-            work.add((connection.engine, "change" if cursor.rowcount else "no rows"))
+            work.add((connection.engine, "change" if cursor.rowcount else "other"))
 
 
 def _work_of(connection: Connection) -> list[set[tuple[Engine | None, str]]]:
@@ -219,9 +218,10 @@ def _finish_writing(connection: Connection, *_: object) -> None:
 def _connection_rolls_back(connection: Connection, *_: object) -> None:
     with _rolling_back_on_error(connection):
         ended = _end(connection, is_kept=False)
-        tasks = ended.written_tasks + ended.waiting_tasks if ended else []
-        if ended and tasks and not is_rolling_back() and is_unchanged(ended) and not has_written(connection):
-            _send_after_session(connection, tasks)
+        if ended and (ended.written_tasks or ended.waiting_tasks or ended.doubtful_tasks) and not is_rolling_back():
+            _send_after_session(connection, surviving_tasks(connection, ended, partial(has_written, connection)))
+            ended.is_closed_normally = sys.exception() is None
+            refuse_lost_messages(ended)
 
 
 def _send_after_session(connection: Connection, tasks: list[JoinedTask]) -> None:
@@ -231,7 +231,7 @@ def _send_after_session(connection: Connection, tasks: list[JoinedTask]) -> None
         latest[session].waiting_tasks += tasks
     else:
         for task in tasks:
-            latest[connection].send_directly(task)
+            task.send_directly()
 
 
 @contextmanager
@@ -301,8 +301,8 @@ def _end_savepoint(owner: Owner, *, is_kept: bool) -> None:
         parent.wakers |= level.wakers
         parent.waiting_tasks += level.waiting_tasks
         parent.written_tasks += level.written_tasks
-    elif is_unchanged(level) and "function" not in level.kinds():  # It was only closed, so its tasks are written again.
-        parent.waiting_tasks += level.written_tasks + level.waiting_tasks
+    else:  # If it was only closed, its tasks are written again.
+        parent.waiting_tasks += surviving_tasks(owner, level, lambda: "function" in level.kinds())
     stack.pop(is_kept=is_kept)
 
 

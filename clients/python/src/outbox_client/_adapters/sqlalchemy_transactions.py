@@ -19,19 +19,19 @@ from .._wake import Waker
 Owner = Session | Connection
 
 KIND_OPTION = "outbox_client_kind"  # An execution option of our calls, because their text doesn't show that they write.
-# A "change" is an "attempt" until it has succeeded, and becomes "no rows" if it has matched none.
-WRITES = frozenset({"attempt", "change", "other"})
-CHANGES = WRITES | {"no rows"}
+# A "change" is an "attempt" until it has succeeded. If it reports no row, it becomes "other", because a trigger may have written.
+SURE_CHANGES = frozenset({"attempt", "change"})
+CHANGES = SURE_CHANGES | {"other"}
 
 # What a statement does. The first match counts, and anything else is "other".
 _KINDS = {
-    "change": r"(INSERT|UPDATE|DELETE|MERGE)\b|WITH\b.*[()]\s*(INSERT|UPDATE|DELETE|MERGE)\s",
+    "change": r"(INSERT|UPDATE|DELETE|MERGE)\b|WITH\b.*\)\s*(INSERT|UPDATE|DELETE|MERGE)\s",
+    "other": r"WITH\b.*\(\s*(INSERT|UPDATE|DELETE|MERGE)\s",
     "lock": r".*\sFOR (NO KEY |KEY )?(UPDATE|SHARE)\b",
     "function": r"SELECT\s+(\*\s+FROM\s+)?(?!set_config|pg_)[\w.\"]+\((?!.*\sFROM\s)",
     "read": r"(SELECT|VALUES|TABLE|SHOW|SET|SAVEPOINT|RELEASE|ROLLBACK|(WITH|EXPLAIN)(?!.*[\s()/](INSERT|UPDATE|DELETE|MERGE)\b))\b",
 }
 _KIND = re.compile("|".join(f"(?P<{kind}>{pattern})" for kind, pattern in _KINDS.items()), re.IGNORECASE | re.DOTALL)
-MAY_HIDE_WRITE = re.compile(r"\bAS\s*\(|\bSELECT\b.*?\w\(", re.IGNORECASE | re.DOTALL)  # A WITH clause, or a function in a query
 _PREAMBLE = re.compile(r"\A(\s|\(|--[^\n]*|/\*.*?\*/)+", re.DOTALL)  # Comments, and the parentheses of a UNION
 
 
@@ -52,7 +52,7 @@ class Level(Scope):
     def __init__(self, *, is_exclusive: bool) -> None:
         super().__init__(is_exclusive=is_exclusive)
         self.wakers: set[Waker] = set()
-        # The engine and the kind of each statement: one of `kind_of`, our own "message" or "task", and "call" if it may hide a write.
+        # The engine and the kind of each statement. Besides those of `kind_of`, our own are a "message" or a "task".
         self.work: set[tuple[Engine | None, str]] = set()
         self.waiting_tasks: list[JoinedTask] = []  # They are written before the connection's next statement or commit.
         self.written_tasks: list[JoinedTask] = []
@@ -74,16 +74,19 @@ class Transaction(Level):
         self.follows_commit: bool = not is_explicit and before is not None and before.has_committed_changes()
         self.ids_after_commit: set[tuple[str, int]] = set()  # Each message's schema and id, if it follows a commit
         self.is_closed_normally = False  # The session is being closed, and no exception is passing.
+        self.doubtful_tasks: list[JoinedTask] = []  # Closing has dropped them, with a write that may have changed no row.
         if before is None:
             finalize(owner, _report_lost_tasks, stack_of(owner))
 
     def has_committed_changes(self) -> bool:
-        return self.state == "kept" and (self.follows_commit or bool(self.kinds() & CHANGES))
+        """Whether the owner's latest changes are committed. Whoever commits after a function's call expects it to have written."""
+        if self.state == "kept":
+            return self.follows_commit or bool(self.kinds() & {*CHANGES, "function"})
+        return self.follows_commit and not self.kinds() & CHANGES
 
-    def send_directly(self, task: JoinedTask) -> None:
-        if self.state != "kept" and {"no rows", "call"} <= self.kinds():
-            raise NotCommitted(f"{task.name} was not sent, because its closed transaction may have written; commit even if no row changed")
-        task.send_directly()
+    def note_rollback(self) -> None:
+        self.follows_commit = self.has_committed_changes()
+        super().note_rollback()
 
 
 def _report_lost_tasks(stack: Stack) -> None:
@@ -92,7 +95,7 @@ def _report_lost_tasks(stack: Stack) -> None:
     It can't send the tasks as `close` does, because the garbage collector may have interrupted code that holds the broker's locks.
     """
     names = [task.name for level in _levels(stack) for task in level.written_tasks + level.waiting_tasks]
-    if names and not any(level.kinds() & WRITES for level in _levels(stack)):  # With a change, the tasks are rightly rolled back.
+    if names and not any(level.kinds() & SURE_CHANGES for level in _levels(stack)):  # With a change, the tasks are rightly rolled back.
         raise NotCommitted(
             f"these tasks were not sent, because their transaction never ended: {', '.join(names)}. "
             "Commit or close the session after its last task. If it is closed already, use `with send_directly():`"

@@ -23,6 +23,7 @@ from ._task import FAILED, Join, Task, cannot_join, join_connection
 # It has each connection on which the caller has begun a transaction, and a token for that transaction.
 _begun: ContextVar[dict[BaseDatabaseWrapper, object]] = ContextVar("outbox_client.celery.begun")
 _latest_tokens: WeakKeyDictionary[BaseDatabaseWrapper, object] = WeakKeyDictionary()
+_was_begun_in_hook: WeakKeyDictionary[BaseDatabaseWrapper, bool] = WeakKeyDictionary()
 
 
 class DjangoDatabase:
@@ -36,7 +37,7 @@ class DjangoDatabase:
         if connections[self._alias].in_atomic_block:
             return self.given(connections[self._alias])
         for connection in connections.all(initialized_only=True):
-            if is_in_own_atomic(connection) and not _is_in_commit_hook():
+            if _decides_callers_change(connection):
                 raise cannot_join(f"the open transaction is on the database {connection.alias!r}, but use_django names {self._alias!r}")
             if not connection.in_atomic_block and not _has_autocommit(connection):
                 raise cannot_join(f"the database {connection.alias!r} has autocommit off, so the call needs transaction.atomic() around it")
@@ -47,7 +48,7 @@ class DjangoDatabase:
         return partial(_store_alone, self._alias)
 
     def has_transaction(self) -> bool:
-        return self._alias in connections and is_in_own_atomic(connections[self._alias])
+        return any(map(_decides_callers_change, [*connections.all(initialized_only=True), *_callers_blocks()]))
 
     def given(self, connection: Any) -> Join:
         adapter = sync_adapter_for(connection)
@@ -81,7 +82,7 @@ def _follow_atomic() -> None:
     def noting_enter(block: transaction.Atomic) -> None:
         connection = transaction.get_connection(block.using)
         if not is_in_own_atomic(connection):
-            _latest_tokens[connection] = object()
+            _latest_tokens[connection], _was_begun_in_hook[connection] = object(), _is_in_commit_hook()
             _begun.set(_callers_blocks() | {connection: _latest_tokens[connection]})
         enter(block)
 
@@ -92,8 +93,12 @@ def _callers_blocks() -> dict[BaseDatabaseWrapper, object]:
     return {it: token for it, token in _begun.get({}).items() if is_in_own_atomic(it) and _latest_tokens[it] is token}
 
 
+def _decides_callers_change(connection: BaseDatabaseWrapper) -> bool:
+    """A hook's data is committed, even if another database's block is still open around it, as with ATOMIC_REQUESTS."""
+    return is_in_own_atomic(connection) and (_was_begun_in_hook.get(connection, False) or not _is_in_commit_hook())
+
+
 def _is_in_commit_hook() -> bool:
-    """A hook's data is committed, even if another database's block is still open, as with ATOMIC_REQUESTS."""
     return is_called_from("django", "run_and_clear_commit_hooks")
 
 

@@ -11,7 +11,7 @@ from sqlalchemy.orm import Session
 from .._adapters.base import has_failed
 from .._adapters.sqlalchemy import flush, mark_changed_for_zope
 from .._adapters.sqlalchemy_binds import writer_of
-from .._adapters.sqlalchemy_close import watch_close
+from .._adapters.sqlalchemy_close import has_written, watch_close
 from .._adapters.sqlalchemy_events import follow_transactions, hand_to_connections, write_task
 from .._adapters.sqlalchemy_transactions import JoinedTask, Owner, follows_commit, latest, level_of, session_of, top_of
 from .._handling import running_handler
@@ -54,7 +54,7 @@ def _join(outbox: Outbox, owner: Owner, task: Task) -> None:
         return
 
     _require_usable(owner, bind)
-    handling, is_after_commit = running_handler(), follows_commit(owner)
+    handling, is_after_commit = running_handler(), follows_commit(owner) and not _has_function_written(owner)
     if is_after_commit and not (handling and bind is handling.connection):  # A handler's commit was only a savepoint.
         raise cannot_join(_AFTER_COMMIT)
     if _needs_await(bind):  # `delay` can't await.
@@ -72,6 +72,12 @@ def _join(outbox: Outbox, owner: Owner, task: Task) -> None:
         mark_changed_for_zope(owner)
     if is_after_commit and handling:
         handling.tasks_of_commits.append(joined)
+
+
+def _has_function_written(session: Owner) -> bool:
+    """Only Postgres knows. Where `delay` can't ask, a function's call counts as a write."""
+    connections = latest[session].connections if top_of(session) else ()
+    return any("function" in level_of(session).kinds() and (_needs_await(it) or has_written(it)) for it in connections)
 
 
 def _require_usable(owner: Owner, bind: Engine | Connection) -> None:
