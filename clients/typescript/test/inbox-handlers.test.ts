@@ -286,6 +286,7 @@ for (const [name, connect] of Object.entries(libraries)) {
         [OTHER_TRANSACTION, () => library.ownTransaction((tx) => place(tx, outbox.forSource("acme")))],
         [OTHER_TRANSACTION, () => library.ownTransaction((tx) => outbox.cancel(tx, "0"))],
         [OTHER_TRANSACTION, () => library.ownTransaction((tx) => outbox.savepoint(tx, place))],
+        [OTHER_TRANSACTION, () => library.ownTransaction((tx) => outbox.savepoint(tx, (inner) => write(inner, "order")))],
         [OTHER_TRANSACTION, () => library.ownTransaction((tx) => library.createOutbox({}, tx).transaction(place))],
       ];
       for (const [error, service] of services) {
@@ -335,6 +336,44 @@ for (const [name, connect] of Object.entries(libraries)) {
       assert.deepEqual(await messages(), ["onError 1", "onError 2", "timer 1", "timer 2"]);
       assert.match(String(log[0]?.error), UNNAMED);
       assert.deepEqual(await database.column("SELECT consumer AS text FROM outbox.failing"), ["billing"]);
+    });
+
+    test("a call just after the handler has returned commits by itself, and doesn't fail the message", async (t) => {
+      const { library, outbox, inbox } = await database.consumer(t, connect, { poolSize: 2 });
+      async function handleAndFollowUp(transaction: (work: (tx: unknown) => Promise<unknown>) => Promise<unknown>): Promise<void> {
+        const followUp = Promise.withResolvers<unknown>();
+        const handler = async () => void setImmediate(() => followUp.resolve(transaction((tx) => outbox.enqueue(tx, messageOf({ payload: "next" })))));
+        await Promise.all([inbox.handle(recordOf(), handler), followUp.promise]);
+      }
+      await withRollback(outbox, () => handleAndFollowUp((work) => outbox.transaction(work)));
+      await handleAndFollowUp((work) => outbox.transaction(work));
+      await handleAndFollowUp(library.ownTransaction);
+      assert.deepEqual(await messages(), ["next", "next"]);
+    });
+
+    test("a failed handler's slower branch is refused in every transaction, until the delivery has ended", async (t) => {
+      const { library, outbox, write } = await database.consumer(t, connect, { poolSize: 2 });
+      const enqueue = (tx: unknown) => outbox.enqueue(tx, messageOf());
+      const branches = [
+        () => library.ownTransaction(enqueue),
+        () => library.ownTransaction((tx) => outbox.savepoint(tx, (inner) => write(inner, "late"))),
+        () => outbox.transaction(enqueue),
+      ];
+      for (const branch of branches) {
+        const failed = Promise.withResolvers<void>();
+        let slower: Promise<unknown> = Promise.resolve();
+        async function onError(): Promise<void> {
+          failed.resolve();
+          await swallow(() => slower);
+        }
+        const handler = () => {
+          slower = failed.promise.then(branch);
+          return Promise.all([slower, decline()]);
+        };
+        await assert.rejects(new Inbox(outbox, "billing", { onError }).handle(recordOf(), handler), /declined/);
+        await assert.rejects(slower, NotInTransactionError, String(branch));
+      }
+      assert.deepEqual([await database.effects(), await messages()], [[], []]);
     });
 
     test("a failed handler's slower branch can't commit beside the next delivery", async (t) => {
@@ -453,6 +492,30 @@ test("Postgres refuses a handler's COMMIT on a single client, and with an own ad
     await inbox.handle(record, () => client.query("INSERT INTO effect VALUES ('whole')"));
     assert.deepEqual(await database.effects(), ["whole"]);
   }
+});
+
+test("another request's callback of pg fails with the handler whose context it gets, unless it is bound", async (t) => {
+  await database.reset();
+  const pool = new pg.Pool({ connectionString: database.applicationUrl, max: 2 });
+  t.after(() => pool.end());
+  const outbox = createOutbox(pool, { logger: recordingLogger() });
+  const anotherRequest = new AsyncResource("another request");
+  async function place(client: pg.PoolClient): Promise<void> {
+    await client.query("BEGIN");
+    await outbox.enqueue(client, messageOf({ payload: "request" })).finally(() => client.query("COMMIT").finally(() => client.release()));
+  }
+  const handleBeside = (isBound: boolean) =>
+    new Inbox(outbox, "billing").handle(recordOf(), async () => {
+      const last = await pool.connect();
+      const request = Promise.withResolvers<void>();
+      const callback = (_: unknown, client?: pg.PoolClient) => request.resolve(place(client ?? assert.fail()));
+      anotherRequest.runInAsyncScope(() => pool.connect(isBound ? AsyncResource.bind(callback) : callback));
+      last.release();
+      await swallow(() => request.promise);
+    });
+  await assert.rejects(handleBeside(false), OTHER_TRANSACTION);
+  await handleBeside(true);
+  assert.deepEqual(await messages(), ["request"]);
 });
 
 test("a handler may enqueue through an object for its transaction that the package has never seen", async (t) => {

@@ -165,6 +165,7 @@ test("code that has a transaction only because of withRollback fails", async (t)
     for (const db of [client, testTx]) {
       const service = createOutbox(db);
       await assert.rejects(service.enqueue(db, messageOf()), /a transaction only in this test/);
+      await assert.rejects(service.savepoint(db, () => assert.fail("the work ran")), /a transaction only in this test/);
       await assertEnqueued(service, { id: await service.transaction((tx) => service.enqueue(tx, messageOf())) });
     }
   });

@@ -13,7 +13,7 @@ import { transact } from "../transaction/begin.js";
 import { call } from "../transaction/call.js";
 import { endHandler } from "../transaction/confirm.js";
 import { HandlerRules } from "../transaction/handler-rules.js";
-import { isDeepMock, scopeOf, scopesOn } from "../transaction/lookup.js";
+import { isDeepMock, liveScopeOn, scopeOf } from "../transaction/lookup.js";
 import { inSavepoint } from "../transaction/savepoint.js";
 import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
@@ -70,8 +70,7 @@ export function testScope<Tx>(library: Library<Tx>): Scope | undefined {
 }
 
 function openScope<Tx>(library: Library<Tx>): Scope | undefined {
-  const around = scopesOn(library).findLast((scope) => scope.live);
-  return (around ?? scopeOf(library.db))?.live;
+  return liveScopeOn(library) ?? scopeOf(library.db)?.live;
 }
 
 /** In an outer transaction, the message would be acknowledged before the commit. */
@@ -93,6 +92,8 @@ export class Delivery<Tx, Options> {
   isConnecting = false;
   /** Until then, no error can quote the payload. */
   hasCalledHandler = false;
+  /** The inbox has finished with it. Until then, a failed handler's slower branches are refused. */
+  hasEnded = false;
   readonly #plan: Plan<Tx, Options>;
   #scope: Scope | undefined;
   #isOutOfTime = false;
@@ -243,7 +244,7 @@ export class Delivery<Tx, Options> {
   async #handle(tx: Tx, handler: Work<Tx>): Promise<Result> {
     const { library } = this.#plan;
     const scope = this.#scope as Scope;
-    scope.transaction.rules = new HandlerRules(scope);
+    scope.transaction.rules = new HandlerRules(scope, this);
     // This takes the place of the first check. More follow only if the handler has left work running.
     const usualCheck = scope.check;
     scope.check = () => {

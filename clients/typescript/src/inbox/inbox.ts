@@ -261,6 +261,8 @@ export class Inbox<Tx, Options = never, Received = unknown> {
       const failure = id === undefined ? cause["error.type"] : `${cause["error.type"]} in message ${id}`;
       const setback = delivery?.setbackOf(error) ?? "failed";
       return { error, failure, setback, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
+    } finally {
+      if (delivery) delivery.hasEnded = true;
     }
   }
 

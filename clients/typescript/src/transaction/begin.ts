@@ -4,7 +4,7 @@ import { NotInTransactionError, OutboxError, SetupError } from "../errors.js";
 import { confirmCanCommit, confirmCommitted } from "./confirm.js";
 import { enter } from "./handle.js";
 import { runningHandler } from "./handler-rules.js";
-import { isDeepMock, register, scopeOf, scopesAround, scopesOn } from "./lookup.js";
+import { isDeepMock, liveScopeOn, register, scopeOf, scopesAround, scopesOn } from "./lookup.js";
 import { inSavepoint, join } from "./savepoint.js";
 import { type BegunBy, Scope, Transaction } from "./scope.js";
 import type { Framework, Library, Work } from "./traits.js";
@@ -26,6 +26,9 @@ export async function transact<Tx, Options, T>(library: Library<Tx, Options>, be
   const client = library.db as Tx;
   if (isDeepMock(client)) throw new SetupError(MOCKED);
 
+  const outcome = awaitedOutcome(library);
+  if (outcome) await outcome;
+
   // If the framework knew a test's transaction, code that lacks its own would pass.
   const framework = begunBy === "test" ? undefined : library.traits?.framework?.();
   const outer = outerScope(library, begunBy, framework);
@@ -43,18 +46,25 @@ export async function transact<Tx, Options, T>(library: Library<Tx, Options>, be
   return commit(library, begunBy, work, (body) => (framework ?? library).transaction(body, options));
 }
 
+/** A call that follows the work waits for the commit, so that it sees the committed rows. A framework joins until the COMMIT. */
+function awaitedOutcome<Tx, Options>(library: Library<Tx, Options>): Promise<void> | undefined {
+  const scope = liveScopeOn(library) ?? scopesOn(library).at(-1)?.root;
+  if (!scope?.isDone || (scope.live && library.traits?.framework?.())) return undefined;
+  if (!scope.parent) return scope.transaction.outcome;
+  return scope.parent.isInTest ? scope.parent.savepoints : undefined; // In a test, a savepoint stands for the transaction.
+}
+
 /** The scope to nest in, if any. It throws if a new transaction can't begin either. */
 function outerScope<Tx, Options>(library: Library<Tx, Options>, begunBy: BegunBy, framework?: Framework<Tx, Options>): Scope | undefined {
-  const around = scopesOn(library);
-  // With a framework, a slower branch would have joined the transaction in time, so it must not commit after the rollback.
-  const isLate = (scope: Scope) => scope.isAbandoned || (framework && scope.state === "undone" && !scope.isInTest);
-  if (around.some(isLate)) throw new NotInTransactionError(ABANDONED);
   const handler = runningHandler(library);
+  // With a framework, a slower branch would have joined the transaction in time, so it must not commit after the rollback.
+  const isLate = (scope: Scope) => scope.isAbandoned || (framework && scope.refusesLateWork());
+  if (handler?.state === "undone" || scopesOn(library).some(isLate)) throw new NotInTransactionError(ABANDONED);
   // The application's repositories follow the framework, which may have suspended our transaction. It must not suspend a handler's.
   const ofFramework = framework && scopeOf(framework.current);
   if (ofFramework || (framework && !handler)) return ofFramework;
   // Behind a shared queue, the async context may be another request's. So it only refuses, except in a test.
-  const open = around.findLast((scope) => scope.live)?.live;
+  const open = liveScopeOn(library);
   if (open && (open.isInTest || begunBy === "test")) return open;
   if (open) throw handler?.fail(new OutboxError(UNNAMED)) ?? new OutboxError(UNNAMED);
 
@@ -75,6 +85,7 @@ async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<
   const around = scopesAround();
   const connection = library.traits?.onlyConnection;
   let scope: Scope | undefined;
+  const outcome = Promise.withResolvers<void>();
   if (connection) busy.add(connection);
   try {
     const result = await new Promise<T>((resolve, reject) => {
@@ -83,6 +94,7 @@ async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<
         scope?.close();
         const transaction = new Transaction(library, begunBy);
         scope = new Scope(transaction);
+        transaction.outcome = outcome.promise;
         transaction.isKnownOpen = library.traits !== undefined; // The package can't see an own adapter's statements.
         // On a single connection, the caller's next statement would join the transaction.
         if (!connection) transaction.giveUp = reject;
@@ -105,5 +117,6 @@ async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<
     throw error;
   } finally {
     if (connection) busy.delete(connection);
+    outcome.resolve();
   }
 }

@@ -16,22 +16,17 @@ export type Run = <Result extends string = string>(statement: Statement) => Prom
 /** Called if the relay needs a wake. `afterCommit` returns false if the package can't see this transaction's commit. */
 type OnDue = (afterCommit: (wake: () => void) => boolean) => void;
 
-const OTHER_TRANSACTION =
+export const OTHER_TRANSACTION =
   "a handler called the outbox in another transaction, which would commit at each delivery: pass the handler's tx. " +
-  "If this is another request's job, wrap it in AsyncResource.bind before you queue it";
+  "If this is another request's job or callback, wrap it in AsyncResource.bind before you queue it";
 
 /** The application's own transactions, by the library's object. */
 const known = new WeakMap<object, Transaction>();
 
 /** `body` must be an async function that awaits nothing before `run`, so that calls reach Postgres in the order they were made. */
 export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, body: (run: Run) => Promise<T>, onDue?: OnDue): Promise<T> {
-  const meant = scopeMeant(library, given);
-  const scope = meant?.live;
-  const tx = (meant ? scope?.tx : given) as Tx | undefined;
-  if (tx == null || !library.inTransaction(tx)) return Promise.reject(library.traits?.wrongClient?.() ?? new NotInTransactionError());
-  if (given === library.db && scope?.transaction.begunBy === "test" && !scope.parent) {
-    return Promise.reject(new NotInTransactionError("the first argument is the outbox's client, which is a transaction only in this test"));
-  }
+  const { scope, tx, refusal } = locate(library, given);
+  if (refusal) return Promise.reject(refusal);
 
   // A `tx` that the application began may be a savepoint of the handler. Postgres knows, because each call checks the transaction's id.
   const handler = isOurs(scope) ? undefined : runningHandler(library);
@@ -54,10 +49,18 @@ export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, bod
   return scope ? scope.track(result) : result;
 }
 
-/** A framework's decorator joins our transaction. In a branch that outlives the rollback, it silently begins a new one instead. */
-export function scopeMeant<Tx>(library: Library<Tx>, tx: Tx): Scope | undefined {
+/** The open transaction that the caller means, with its scope if it has one. */
+export function locate<Tx>(library: Library<Tx>, given: Tx) {
+  // A framework's decorator joins our transaction. In a branch that outlives the rollback, it silently begins a new one instead.
   const root = scopesOn(library).at(-1)?.root;
-  return scopeOf(tx) ?? (root?.state === "undone" && isOurs(root) && library.traits?.framework?.() ? root : undefined);
+  const meant = scopeOf(given) ?? (root?.state === "undone" && isOurs(root) && library.traits?.framework?.() ? root : undefined);
+  const scope = meant?.live;
+  const tx = (meant ? scope?.tx : given) as Tx | undefined;
+  if (tx == null || !library.inTransaction(tx)) return { refusal: library.traits?.wrongClient?.() ?? new NotInTransactionError() };
+  if (given === library.db && scope?.transaction.begunBy === "test" && !scope.parent) {
+    return { refusal: new NotInTransactionError("the first argument is the outbox's client, which is a transaction only in this test") };
+  }
+  return { scope, tx };
 }
 
 /** An object that may serve many transactions has no lasting id. A framework's proxy is such an object. */

@@ -28,7 +28,10 @@ interface Query {
 export class HandlerRules implements Rules {
   readonly #unusedWrites = new Set<Query>();
 
-  constructor(readonly scope: Scope) {
+  constructor(
+    readonly scope: Scope,
+    readonly delivery: Rules["delivery"],
+  ) {
     scope.objections.push(() => (this.#unusedWrites.size > 0 ? new OutboxError(NEVER_RAN) : undefined));
   }
 
@@ -99,11 +102,12 @@ export class HandlerRules implements Rules {
   }
 }
 
-/** The scope of the handler that has started the running code, until that handler ends. */
+/** The scope of the handler that has started the running code, until that handler has returned or its failed delivery has ended. */
 export function runningHandler<Tx>(library: Library<Tx>): Scope | undefined {
-  const handler = scopesOn(library).find((scope) => scope.transaction.rules?.scope === scope && (scope.state === "open" || scope.isAbandoned));
+  const handler = scopesOn(library).find((scope) => scope.transaction.rules?.scope === scope);
+  if (!handler || handler.isDone || (handler.transaction.rules?.delivery.hasEnded && !handler.isAbandoned)) return undefined;
   // A framework joins the handler's transaction in production, but never a test's.
-  return handler?.transaction.begunBy === "test" && library.traits?.framework?.() ? undefined : handler;
+  return handler.transaction.begunBy === "test" && library.traits?.framework?.() ? undefined : handler;
 }
 
 /** `thenDoNothing` marks a step of Kysely's MERGE. */

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { Scope } from "./scope.js";
 
 /** The property in which a handle has its scope. It can be read through a framework's proxy, and by the package's other module format. */
-export const SCOPE = Symbol.for("outbox-relay-client.scope.4");
+export const SCOPE = Symbol.for("outbox-relay-client.scope.5");
 
 interface Registry {
   /** The scopes whose work has started the running code. The innermost is last. */
@@ -25,6 +25,11 @@ export function scopesAround(): Scope[] {
 /** Those of them that belong to this client. */
 export function scopesOn({ db }: { db: unknown }): Scope[] {
   return scopesAround().filter(({ transaction }) => transaction.library.db === db);
+}
+
+/** The innermost of those that still takes calls. */
+export function liveScopeOn(library: { db: unknown }): Scope | undefined {
+  return scopesOn(library).findLast((scope) => scope.live)?.live;
 }
 
 /** `around` is passed in, because a pool may call back in another caller's context. */

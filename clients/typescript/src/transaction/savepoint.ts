@@ -3,8 +3,9 @@
 import { NotInTransactionError, OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { queryText } from "../result.js";
-import { scopeMeant } from "./call.js";
+import { locate, OTHER_TRANSACTION } from "./call.js";
 import { enter } from "./handle.js";
+import { runningHandler } from "./handler-rules.js";
 import { scopesAround } from "./lookup.js";
 import { Scope, Transaction } from "./scope.js";
 import type { Library, Work } from "./traits.js";
@@ -13,17 +14,18 @@ import type { Library, Work } from "./traits.js";
 const joined = new WeakMap<object, Map<string, Scope>>();
 
 /** Runs the work in a savepoint of `tx`, whoever began that transaction. */
-export function nestIn<Tx, T>(library: Library<Tx>, tx: Tx, work: Work<Tx, T>): Promise<T> {
-  const scope = scopeMeant(library, tx);
-  if (scope) return inSavepoint(library, scope, work);
-  if (tx == null || !library.inTransaction(tx)) throw new NotInTransactionError();
-  return join(library, tx, work);
+export function nestIn<Tx, T>(library: Library<Tx>, given: Tx, work: Work<Tx, T>): Promise<T> {
+  const { scope, tx, refusal } = locate(library, given);
+  if (refusal) throw refusal;
+  return scope ? inSavepoint(library, scope, work) : join(library, tx, work);
 }
 
 /** Undoes only this work if it fails. */
 export function inSavepoint<Tx, T>(library: Library<Tx>, scope: Scope, work: Work<Tx, T>): Promise<T> {
   const outer = scope.live;
   if (!outer) throw new NotInTransactionError();
+  const handler = outer.transaction.begunBy === "application" && runningHandler(library);
+  if (handler && handler.transaction.id !== outer.transaction.id) throw handler.fail(new NotInTransactionError(OTHER_TRANSACTION));
   const around = scopesAround();
   return outer.nest(async (savepoint) => {
     savepoint.isInTest = false;

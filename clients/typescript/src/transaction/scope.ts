@@ -8,11 +8,15 @@ import type { Role, StatementTraits } from "./roles.js";
 /** A transaction gives up after this many checks, if work that nobody awaits has used it during each. */
 const MOST_CHECKS = 100;
 
+/** With a framework, how long the work that a rollback has left behind is refused, from its first attempt. */
+const REFUSAL_MS = 60_000;
+
 export type BegunBy = "package" | "test" | "application";
 
 /** Checks what an inbox's handler does in its scope. The checks throw. */
 export interface Rules {
   readonly scope: Scope;
+  readonly delivery: { hasEnded: boolean };
   checkSql(sql: string): void;
   /** Wraps the call of a method on the handle of `scope`. */
   checkCall(scope: Scope, name: string, args: unknown[], call: () => unknown): unknown;
@@ -41,6 +45,8 @@ export class Transaction {
   lastFailure: unknown;
   /** Rejects the caller's promise now. The rollback follows in the background. */
   giveUp: ((error: unknown) => void) | undefined;
+  /** Resolves once the package knows whether it has committed. */
+  outcome: Promise<void> | undefined;
   /** The rules of its latest handler. A test's transaction can have several, one after the other. */
   rules: Rules | undefined;
 
@@ -100,6 +106,7 @@ export class Scope {
   /** The statements that are running, those of calls too. These promises never reject. */
   readonly #statements = new Set<Promise<unknown>>();
   #isWorking = false;
+  #firstRefusal: number | undefined;
   #finishing: Promise<unknown> | undefined;
   #fault: { error: unknown } | undefined;
   /** The error with which the work ended. It may come from another service than the database. */
@@ -130,6 +137,21 @@ export class Scope {
   /** It was rolled back under its work, which is still running. */
   get isAbandoned(): boolean {
     return this.#isWorking && this.state === "undone" && !this.isRolledBackByHand;
+  }
+
+  /** Its work has returned, and has left nothing running. So the commit no longer waits for the application. */
+  get isDone(): boolean {
+    return !this.#isWorking && this.state !== "undone" && this.#pending().length === 0;
+  }
+
+  /**
+   * After a rollback, a slower branch must not commit. But a timer or listener that the work created has the same async context for life,
+   * so the refusals end. They are timed from the first one, because a branch may come late, as after Lambda has frozen the process.
+   */
+  refusesLateWork(): boolean {
+    if (this.state !== "undone" || this.#isWorking || this.isInTest) return false;
+    this.#firstRefusal ??= performance.now();
+    return performance.now() - this.#firstRefusal < REFUSAL_MS;
   }
 
   get root(): Scope {

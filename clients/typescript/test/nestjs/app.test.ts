@@ -4,6 +4,7 @@ import "reflect-metadata";
 import assert from "node:assert/strict";
 import { AsyncResource } from "node:async_hooks";
 import { type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { DynamicModule, Type } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { TypeOrmModule } from "@nestjs/typeorm";
@@ -22,6 +23,8 @@ import { OrdersService } from "./orders.service.js";
 import { outboxProvider } from "./outbox.provider.js";
 
 const message = { destination: "orders", messageType: "t", payload: {} };
+const ROLLED_BACK = { name: "NotInTransactionError", message: /that started this code was rolled back/ };
+const WAITING = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND cardinality(pg_blocking_pids(pid)) > 0";
 const decline = () => Promise.reject(new Error("declined"));
 
 async function start(t: TestContext, service: Type, module: DynamicModule) {
@@ -162,5 +165,45 @@ test("typeorm-transactional does too, and never commits separately from outbox.t
   await t.test("in withRollback, a handler may call a decorated method, which commits", async () => {
     await withRollback(outbox, () => inbox.handle(sqsRecord(message), place));
     assert.equal((await counts()).orders, 7);
+  });
+
+  await t.test("a timer of a rolled-back transaction is refused for one minute from its first call, however late that is", async (t) => {
+    let tick = () => outbox.transaction(place);
+    const failing = outbox.transaction(() => {
+      tick = AsyncResource.bind(tick); // A timer keeps its async context in the same way.
+      return decline();
+    });
+    await assert.rejects(failing, /declined/);
+    const now = performance.now.bind(performance);
+    let passed = 3_600_000;
+    t.mock.method(performance, "now", () => now() + passed);
+    await assert.rejects(tick(), ROLLED_BACK);
+    passed += 50_000;
+    await assert.rejects(tick(), ROLLED_BACK);
+    passed += 10_001;
+    await tick();
+    assert.equal((await counts()).orders, 8);
+  });
+
+  await t.test("work that starts during the COMMIT waits for it, and is refused if it fails", async () => {
+    await db.query("CREATE TABLE seat (name text UNIQUE DEFERRABLE INITIALLY DEFERRED)");
+    for (const end of ["ROLLBACK", "COMMIT"]) {
+      // The key of a seat is checked at the commit, which waits for this rival.
+      const rival = db.createQueryRunner();
+      await rival.query(`BEGIN; INSERT INTO seat VALUES ('${end}')`);
+      let followUp = () => outbox.transaction(place);
+      const outer = Promise.allSettled([
+        outbox.transaction((manager) => {
+          followUp = AsyncResource.bind(followUp);
+          return manager.query("INSERT INTO seat VALUES ($1)", [end]);
+        }),
+      ]);
+      while ((await db.query(WAITING)).length === 0) await sleep(5);
+      const late = Promise.allSettled([followUp()]);
+      await rival.query(end).finally(() => rival.release());
+      const expected = end === "ROLLBACK" ? "fulfilled" : "rejected";
+      assert.deepEqual([(await outer)[0].status, (await late)[0].status], [expected, expected]);
+    }
+    assert.equal((await counts()).orders, 9);
   });
 });

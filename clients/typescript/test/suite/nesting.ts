@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { AsyncResource } from "node:async_hooks";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { NotInTransactionError } from "outbox-relay-client";
 import { withRollback } from "outbox-relay-client/testing";
 import { Declined, notesOf, type Setup } from "./setup.js";
@@ -127,6 +128,29 @@ export function nestingCases(setup: Setup): void {
     });
     await ended;
     await timer;
+    await assertCommitted("a");
+  });
+
+  test("a call just after the work has returned waits for the commit, and begins a transaction of its own", async () => {
+    const { outbox, library } = setup;
+    async function placeAndFollowUp(): Promise<void> {
+      const followUp = Promise.withResolvers<unknown>();
+      await outbox.transaction(async (tx) => {
+        await write(tx, "a");
+        setImmediate(() => followUp.resolve(outbox.transaction((next) => write(next, "b"), library.serializable)));
+      });
+      await followUp.promise;
+    }
+    await withRollback(outbox, placeAndFollowUp);
+    await placeAndFollowUp();
+    await assertCommitted("a", "b");
+  });
+
+  test("a call doesn't wait for a commit that waits for the call", async () => {
+    await setup.outbox.transaction(async (tx) => {
+      const late = sleep(5).then(() => assert.rejects(place("refused"), UNNAMED));
+      void setup.outbox.savepoint(tx, (inner) => late.then(() => write(inner, "a")));
+    });
     await assertCommitted("a");
   });
 
