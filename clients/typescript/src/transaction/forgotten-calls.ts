@@ -6,10 +6,13 @@ export class Call<T> extends Promise<T> {
   isAwaited = false;
   /** Resolves when the call ends, and is undefined afterwards. */
   running: Promise<void> | undefined;
+  /** For the package, whose wait must not count as the application's. */
+  readonly result: Promise<T>;
 
   /** The call stays in the set unless it succeeds. */
   constructor(result: Promise<T>, calls: Set<Call<unknown>>) {
     super((resolve, reject) => result.then(resolve, reject));
+    this.result = result;
     calls.add(this);
     const end = () => (this.running = undefined);
     this.running = super.then(() => calls.delete(this)).then(end, end);

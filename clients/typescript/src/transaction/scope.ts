@@ -268,7 +268,7 @@ export class Scope {
   /** The calls that are running or have failed unnoticed, the running statements, and the savepoints. */
   #pending(): Promise<unknown>[] {
     const calls = [...this.#calls].filter((call) => call.running || !call.isAwaited);
-    return [...calls, ...this.#statements, ...(this.savepoints ? [this.savepoints] : [])];
+    return [...calls.map((call) => call.result), ...this.#statements, ...(this.savepoints ? [this.savepoints] : [])];
   }
 
   /** Refuses further calls. An open savepoint ends at once, or its RELEASE would later reach the connection's next user. */
