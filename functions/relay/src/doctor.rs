@@ -47,7 +47,6 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
             let mut backlog = examined.backlog;
             backlog.retain(|of| of.destination != PROBE_DESTINATION);
             findings.extend(Doctor::unknown_destinations(&backlog, destinations));
-            findings.extend(Doctor::suggest_commit_order(store, destinations).await);
             allowed_bytes = examined.allowed_bytes;
         }
         Err(VerbError::Store(error)) => {

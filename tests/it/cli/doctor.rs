@@ -93,17 +93,16 @@ async fn a_healthy_outbox_with_its_queues_and_topics_has_no_problem() {
 }
 
 #[tokio::test]
-async fn commit_order_is_shown_where_it_is_on_and_suggested_for_other_fifo_targets() {
+async fn commit_order_is_shown_where_it_is_on_and_not_advised_for_other_fifo_targets() {
     let db = crate::application::commit_order::ordered().await;
     let (queue, fifo) = (Queue::standard().await, Queue::fifo().await);
     let destinations =
         json!({ "orders": fifo.url(), "billing": fifo.url(), "events": queue.url() });
     let (findings, code) = findings(&db.url_as("outbox_relay").await, &destinations).await;
     assert_eq!(code, Some(0), "{findings:?}");
-    assert_eq!(severities(&findings, "commit order"), ["ok", "note"], "{findings:?}");
-    for text in ["on for ledger, orders", "`outbox commit-order on billing --reason"] {
-        assert!(findings.iter().any(|[_, _, advice]| advice.contains(text)), "{findings:?}");
-    }
+    assert_eq!(severities(&findings, "commit order"), ["ok"], "{findings:?}");
+    let mentions = |text| findings.iter().any(|[_, _, advice]| advice.contains(text));
+    assert!(mentions("on for ledger, orders") && !mentions("commit-order"), "{findings:?}");
 }
 
 #[tokio::test]

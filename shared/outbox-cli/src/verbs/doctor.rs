@@ -128,7 +128,6 @@ impl Examiner {
         if examined.role == Login::Relay {
             let known = &context.settings.relay.destinations;
             findings.extend(Doctor::unknown_destinations(&examined.backlog, known));
-            findings.extend(Doctor::suggest_commit_order(store, known).await);
             findings
                 .extend(self.inspect_destinations(context, examined.allowed_bytes.as_ref()).await);
         }

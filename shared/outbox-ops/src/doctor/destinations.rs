@@ -14,9 +14,8 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, future, stream};
 use outbox::{Destination, Destinations, StoredBody, Target};
 use outbox_publish::{AwsPublisher, Publish};
-use outbox_store::Store;
 
-use super::{Doctor, Finding, commit_order};
+use super::{Doctor, Finding};
 use crate::receivers::ReceiverCheck;
 use crate::status::backlog::Backlog;
 use crate::words::schema_in_sql;
@@ -34,15 +33,6 @@ impl Doctor {
     /// Reports messages whose destination is not in the settings.
     pub fn unknown_destinations(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
         backlog::judge(backlog, known)
-    }
-
-    /// Suggests commit order for the FIFO targets that lack it. [`Doctor::examine_as`] reports a
-    /// database that can't be read.
-    pub async fn suggest_commit_order(store: &Store, destinations: &Destinations) -> Vec<Finding> {
-        match crate::commit_order::with_commit_order(store).await {
-            Ok(ordered) => commit_order::suggest(destinations, &ordered),
-            Err(_) => Vec::new(),
-        }
     }
 
     /// Checks the destinations in the order of their names, without sending a message.

@@ -58,7 +58,7 @@ async fn doctor_checks_a_custom_bus_its_subscribers_and_the_permission_to_send()
     subscriber(json!({"Type": "UNORDERED", "State": "RUNNING"}));
     expect(&["ok", "note"], "no FIFO subscriber").await;
     subscriber(json!({"Type": "FIFO", "State": "RUNNING"}));
-    expect(&["ok"], "outbox commit-order on orders").await;
+    expect(&["ok"], "destination orders").await;
     endpoint.deny();
     expect(&["problem"], "allow events:PutEvents").await;
     assert_eq!(endpoint.received(), []);
