@@ -7,8 +7,7 @@ use crate::cli::outbox;
 use crate::cli::via::runbook::reader::blocks;
 use crate::schema::upgrade::{ALL_TOOLS, Tool, at_version};
 
-const DENIED: &str = "denies them";
-
+const DENIED: &str = "read or insert rows";
 const RELEASE_0_1: &str = "3535810e";
 pub(crate) const RELEASE_0_12: &str = "a6628771";
 const INSERT: &str = "INSERT INTO outbox_messages (type, payload) VALUES";
@@ -89,6 +88,9 @@ async fn with_nothing_to_migrate_only_a_view_that_is_more_open_than_its_table_fa
         (true, &format!("{policy} WITH CHECK (type = 't')")),
         (true, &format!("{policy}; CREATE POLICY few ON OLD_ AS RESTRICTIVE USING (id < 9)")),
         (true, &format!("{secured} ALTER TABLE OLD_ OWNER TO APP_, FORCE ROW LEVEL SECURITY")),
+        (true, "GRANT SELECT ON VIEW_ TO PUBLIC; ALTER TABLE OLD_ RENAME TO kept"),
+        (false, "GRANT ALL ON VIEW_ TO APP_; DROP TABLE OLD_ CASCADE"),
+        (false, "GRANT ALL ON VIEW_ TO PUBLIC; DROP VIEW VIEW_; DROP TABLE OLD_"),
         (false, "GRANT ALL ON VIEW_, OLD_ TO PUBLIC"),
         (false, "GRANT ALL ON VIEW_ TO APP_; REVOKE ALL ON SCHEMA public FROM PUBLIC"),
         (false, &policy),
@@ -106,6 +108,11 @@ async fn with_nothing_to_migrate_only_a_view_that_is_more_open_than_its_table_fa
             assert_eq!(verdict, (Some(is_open.into()), is_open), "{change}: {}", ended.output);
         }
         assert_eq!(Tool::Psql.upgrade(&db).await.is_err(), is_open, "{change}");
+        let refusal = outbox(&db.url(), &["migrate"]).await.output;
+        if let Some(revoke) = refusal.split('`').find(|it| it.starts_with("REVOKE")) {
+            db.run(revoke).await;
+            Tool::Program.upgrade(&db).await.unwrap();
+        }
     }
 }
 
