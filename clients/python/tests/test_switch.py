@@ -21,17 +21,19 @@ NEXT_YEAR = datetime(datetime.now(UTC).year + 2, 1, 1, tzinfo=UTC)
 
 # The rest of the table, three ids, further values of a row, and the user's edits of the file.
 TABLES: dict[str, tuple[str, list[Any], dict[str, Any], dict[str, str]]] = {
-    "further columns": (
-        "id uuid PRIMARY KEY, payload json, error text, attempts int NOT NULL DEFAULT 0)",
+    "further columns, and an audit trigger that names no schema": (
+        """id uuid PRIMARY KEY, payload json, error text, row_id int NOT NULL DEFAULT 0, is_trial bool); CREATE TABLE audit ();
+           CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit DEFAULT VALUES; RETURN NULL; END';
+           CREATE TRIGGER audit AFTER UPDATE ON outbox_messages FOR EACH ROW EXECUTE FUNCTION audit()""",
         IDS,
         {"error": None},
-        {"processed_at}": "processed_at, error, attempts}"},
+        {"processed_at}": "processed_at, error, row_id, is_trial}"},
     ),
     "a status and cuids": (
         "id text PRIMARY KEY, payload text, status text NOT NULL DEFAULT 'new')",
         ["cm3x9k2ab0001", "cm3x9k2ab0002", "cm3x9k2ab0003"],
         {},
-        {"processed_at}": "processed_at, status}", "= now()": "= now(), status = 'sent'", "(processed_at IS NULL)": "(status = 'new')"},
+        {"processed_at}": "processed_at, status}", "= now()": "= now(), status = 'sent'", "processed_at IS NULL": "status = 'new'"},
     ),
     "a schedule without a zone": (
         "id bigint PRIMARY KEY, payload jsonb, not_before timestamp)",
@@ -51,10 +53,7 @@ TABLES: dict[str, tuple[str, list[Any], dict[str, Any], dict[str, str]]] = {
            CREATE POLICY own ON outbox_messages USING (tenant = 'acme')""",
         IDS,
         {"tenant": "acme"},
-        {
-            "processed_at}": "processed_at, tenant}",
-            "UPDATE public.outbox_messages SET processed_at = now()": "DELETE FROM public.outbox_messages",
-        },
+        {"processed_at}": "processed_at, tenant}", "$$processed_at = now()$$": "NULL"},
     ),
 }
 
@@ -65,9 +64,8 @@ def logins(empty_url: str) -> Iterator[tuple[str, str]]:
     servers.execute(empty_url, install_sql())
     with servers.login(empty_url, "outbox_producer") as owner, servers.login(empty_url) as app:
         owners, apps = urlsplit(owner).username, urlsplit(app).username
-        servers.execute(
-            empty_url, f"GRANT CREATE ON DATABASE {urlsplit(owner).path[1:]} TO {owners}; GRANT CREATE ON SCHEMA public TO {owners}"
-        )
+        servers.execute(empty_url, f"GRANT CREATE ON DATABASE {urlsplit(owner).path[1:]} TO {owners}")
+        servers.execute(empty_url, f"REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT CREATE ON SCHEMA public TO {owners}")
         for kind in ("TABLES", "SEQUENCES", "FUNCTIONS"):
             servers.execute(owner, f"ALTER DEFAULT PRIVILEGES GRANT ALL ON {kind} TO {apps}")
         yield owner, app

@@ -94,39 +94,48 @@ impl Load {
 
 #[tokio::test]
 async fn a_refused_switch_names_its_reason_and_changes_nothing_even_without_psqls_options() {
+    // A change to the database, an edit of the file, and a part of the refusal.
+    let (unedited, no_destination) = ("", "s/'orders'/''/");
+    let both = [
+        ("ALTER TABLE TBL ADD not_before date", unedited, "not_before"),
+        ("CREATE TABLE child () INHERITS (TBL)", unedited, "inherit"),
+        ("UPDATE TBL SET payload = NULL", unedited, "at the row with id"),
+        ("DELETE FROM TBL; RESET ROLE; REVOKE outbox_producer FROM OWNER_", unedited, "denied"),
+        ("DELETE FROM TBL", no_destination, "destination is empty"),
+        ("CREATE SCHEMA taken", "s/old_outbox/taken/", "switched already"),
+    ];
     let audit = "CREATE TABLE audit (); CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql
                  AS 'BEGIN INSERT INTO audit DEFAULT VALUES; RETURN NULL; END';
-                 CREATE TRIGGER audit AFTER UPDATE ON TBL FOR EACH ROW EXECUTE FUNCTION audit()";
-    let both = [
-        ("ALTER TABLE TBL ADD not_before date", "not_before"),
-        ("CREATE TABLE child () INHERITS (TBL)", "inherit"),
-        ("UPDATE TBL SET payload = NULL", "trial failed"),
-        ("DELETE FROM TBL; RESET ROLE; REVOKE outbox_producer FROM OWNER_", "permission denied"),
-    ];
+                 CREATE TRIGGER audit AFTER UPDATE ON TBL FOR EACH ROW EXECUTE FUNCTION audit();
+                 RESET ROLE; GRANT CREATE ON SCHEMA public TO PUBLIC";
     let poller = [
-        ("ALTER TABLE TBL ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY", "row security"),
-        ("ALTER TABLE TBL DROP CONSTRAINT TBL_pkey", "no index"),
-        ("DELETE FROM TBL; ALTER TABLE TBL DROP type", "trial failed"),
-        (audit, "trial failed"),
+        ("ALTER TABLE TBL ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY", unedited, "hide"),
+        ("ALTER TABLE TBL DROP CONSTRAINT TBL_pkey", unedited, "no index"),
+        ("DELETE FROM TBL; ALTER TABLE TBL DROP type", unedited, "trial failed"),
+        ("ALTER TABLE TBL ADD later int UNIQUE", "s/{id,/{later, id,/", "nothing was enqueued"),
+        (audit, unedited, "\"audit\" does not exist"),
+        ("", "s/processed_at IS NULL/type = 'new'/", "sets no column"),
+        ("", "s/= now()/= NULL/", "still meets"),
     ];
     let db = Database::fresh().await;
     let owner = db.login_as("outbox_producer").await;
     db.run(&format!("ALTER DATABASE {} OWNER TO {owner}", db.name())).await;
     let shell = shell(&db.url_with(&owner));
     for (file, table, create, cases) in [
-        ("poller.sql", "outbox_messages", POLLERS_TABLE, [both, poller].concat()),
+        ("poller.sql", "outbox_messages", POLLERS_TABLE, [&both[..], &poller].concat()),
         ("debezium.sql", "outboxevent", ROUTERS_TABLE, both.to_vec()),
     ] {
-        for (change, reason) in cases {
+        for (change, edit, reason) in cases {
             let sql = format!(
                 "GRANT outbox_producer TO OWNER_; SET ROLE OWNER_; {create};
                  INSERT INTO TBL (type, payload) VALUES ('t', '1'); {change}; RESET ROLE"
             );
             db.run(&sql.replace("TBL", table).replace("OWNER_", &owner)).await;
-            let output = shell.paste(&format!("psql \"$DATABASE_URL\" -f {file}")).await.output;
-            assert!(output.contains("not switched") && output.contains(reason), "{sql}: {output}");
+            let command = format!("sed \"{edit}\" {file} | psql \"$DATABASE_URL\"");
+            let output = shell.paste(&command).await.output;
+            assert!(output.contains("ERROR:  not") && output.contains(reason), "{sql}: {output}");
             assert!(db.value::<bool>("SELECT to_regnamespace('old_outbox') IS NULL").await);
-            db.run(&format!("DROP TABLE {table} CASCADE")).await;
+            db.run(&format!("DROP TABLE {table} CASCADE; DROP SCHEMA IF EXISTS taken")).await;
         }
     }
     assert!(enqueued(&db.client).await.is_empty());

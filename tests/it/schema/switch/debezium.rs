@@ -4,7 +4,7 @@ use outbox_store::{Schema, install_sql};
 use outbox_tests::Database;
 use outbox_tests::postgres::{Folder, Postgres};
 
-use super::{Load, PAGE, ROUTERS_TABLE, connect, enqueued, shell};
+use super::{Load, PAGE, ROUTERS_TABLE, connect, enqueued, page, shell};
 use crate::cli::via::runbook::reader::blocks;
 
 /// The payloads of the table's inserts. A row ends with its last column, after that value's length.
@@ -20,7 +20,7 @@ async fn under_load_nothing_is_lost_with_either_kind_of_publication() {
     let server = Postgres::start(folder, &["wal_level=logical", "fsync=off"]).await;
     let url = |name| format!("postgres://postgres@127.0.0.1:{}/{name}", server.port);
     let admin = connect(&url("postgres").parse().unwrap()).await;
-    let [_, _, switch, ..] = blocks::<5>(PAGE, "Steps");
+    let [_, _, _, switch, ..] = blocks::<6>(PAGE, "Steps");
     let [create_slot, _, back] = blocks(PAGE, "Going back");
 
     for (name, tables) in [("one", "TABLE outboxevent"), ("every", "ALL TABLES")] {
@@ -57,11 +57,12 @@ async fn under_load_nothing_is_lost_with_either_kind_of_publication() {
 #[tokio::test]
 async fn an_event_that_quarkus_inserts_and_deletes_keeps_its_id_group_and_trace_context() {
     let db = Database::fresh().await;
-    db.run(&format!(
-        "{ROUTERS_TABLE}; ALTER TABLE outboxevent ADD tracingspancontext varchar(256)"
-    ))
-    .await;
-    shell(&db.url()).follow("psql \"$DATABASE_URL\" -v ON_ERROR_STOP=1 -f debezium.sql").await;
+    let more = "ALTER TABLE outboxevent ADD tracingspancontext text, ADD timestamp timestamp;
+                INSERT INTO outboxevent (type, payload, timestamp) VALUES ('t', '7', now())";
+    db.run(&format!("{ROUTERS_TABLE}; {more}; {}", page("sql/switch/debezium.sql"))).await;
+    let [_, hand_over] = blocks(PAGE, "The old table");
+    db.run(&hand_over.replace("TIME", "2020-01-01")).await;
+    assert_eq!(enqueued(&db.client).await, [7]);
     let parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     for (context, expected) in [
         (

@@ -13,7 +13,7 @@ const POLL: &str = "WITH sent AS (UPDATE outbox_messages SET processed_at = now(
 async fn under_load_a_switch_the_way_back_and_a_second_switch_send_each_message_once_in_order() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::fifo());
     db.run(POLLERS_TABLE).await;
-    let [pause, switch, _, _, resume] = blocks(PAGE, "Steps");
+    let [pause, test, switch, _, _, resume] = blocks(PAGE, "Steps");
     let [_, back, _] = blocks(PAGE, "Going back");
     let (shell, load, mut sent) = (shell(&db.url()), Load::default(), Vec::new());
     let destinations = json!({ "orders": queue.url() });
@@ -33,7 +33,7 @@ async fn under_load_a_switch_the_way_back_and_a_second_switch_send_each_message_
             sent.extend(poll().await);
             shell.follow(&pause).await;
             load.goes_on().await;
-            shell.follow(&switch).await;
+            shell.follow(&format!("{test} && {switch}")).await;
             load.goes_on().await;
             sent.extend(relay().await);
             sent.extend(poll().await);
@@ -59,8 +59,8 @@ async fn a_backlog_that_is_handed_over_goes_first_and_keeps_the_order_within_a_t
     db.run(POLL).await;
     db.run(&format!("{insert} ('t', '1'), ('t', '2')")).await;
     db.run("UPDATE outbox_messages SET type = 'moved' WHERE payload = '1'").await;
-    let ([_, switch, ..], [hand_over]) =
-        (blocks::<5>(PAGE, "Steps"), blocks(PAGE, "The old table"));
+    let [_, _, switch, ..] = blocks::<6>(PAGE, "Steps");
+    let [hand_over, _] = blocks(PAGE, "The old table");
     shell(&db.url()).follow(&format!("{switch} -c '{hand_over}'")).await;
     db.run(&format!("{insert} ('t', '3'); {hand_over}")).await;
     assert_eq!(enqueued(&db.client).await, [1, 2, 3]);
