@@ -69,22 +69,23 @@ class Delivery:
 
     async def handle(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
         """Retries in place. Back in the queue, messages that have collided would come again together, and collide again."""
-        pauses, late_error = iter(_RETRY_PAUSES), None
+        pauses, late_errors = iter(_RETRY_PAUSES), list[Exception]()
         while True:
             self._has_handler_returned = False
             try:
                 outcome = await self._reconnecting(lambda: self._attempt(receive, message, handler))
                 break
             except Exception as error:
-                late_error = error if self._has_handler_returned else late_error
+                if self._has_handler_returned:
+                    late_errors.append(error)
                 most = next(pauses, None)
                 if most is None or sqlstate_of(error) not in _STATES_TO_RETRY or self.is_in_test or self.deadline.is_overdue(-most):
                     raise
             pause = SystemRandom().uniform(0, most)
             await asyncio.sleep(pause) if self._database.is_async else time.sleep(pause)
-        if late_error and outcome == "duplicate":  # It came after the commit, as from one of Django's hooks.
+        if late_errors and outcome == "duplicate":  # It came after the commit, as from one of Django's hooks.
             self.stage = "handling"
-            raise late_error
+            raise late_errors[-1]
         return outcome
 
     async def probe(self, receive: Call[str]) -> None:
