@@ -9,14 +9,14 @@ const TRACE = "4bf92f3577b34da6a3ce929d0e0e4736";
 for (const width of [1280, 390]) {
   test(`order 42 is found, and redriven with 9,999 others, at ${width} pixels`, async (t) => {
     const [shop, orders, events] = [outbox(t), await queue(t), await queue(t)];
-    // The demo's mistake: a fair queue refuses a group with a space. The empty payload has another error.
+    // The demo's mistake: max_bytes is too small. The empty payload has another error.
     shop.sql(`
       INSERT INTO outbox.message (destination, message_type, payload, message_group, correlation_id, traceparent)
-      SELECT 'orders', 'order.placed.v1', format('{"order_id": %s}', n), 'customer ' || n, 'order-' || n, '00-${TRACE}-00f067aa0ba902b7-01'
+      SELECT 'orders', 'order.placed.v1', format('{"order_id": %s}%1024s', n, ''), 'customer ' || n, 'order-' || n, '00-${TRACE}-00f067aa0ba902b7-01'
       FROM generate_series(1, 10000) AS n;
       SELECT outbox.enqueue('events', message_type, '{}', message_id => message_id) FROM outbox.message WHERE id = 42;
       INSERT INTO outbox.message (destination, message_type, payload) VALUES ('orders', 'order.noted.v1', '')`);
-    await shop.relay({ orders: { target: orders.url, fair: true }, events: events.url }, "--until-drained").ended;
+    await shop.relay({ orders: { target: orders.url, max_bytes: 1024 }, events: events.url }, "--until-drained").ended;
 
     const ada = await visit(t, await shop.ui().link(), width);
     await ada.sees("1 problem");
@@ -31,7 +31,7 @@ for (const width of [1280, 390]) {
     await ada.sees("1 message found");
     await ada.inspects("search");
     await ada.follows("order.placed.v1 #42");
-    for (const text of ["has a space at byte", "change the target and redrive", "Given up", TRACE, "events dispatched"])
+    for (const text of ["over the limit of 1024", "raise max_bytes if the target takes more", "Given up", TRACE, "events dispatched"])
       await ada.sees(text);
     await ada.inspects("message");
     const order42 = ada.page.url();
@@ -40,12 +40,12 @@ for (const width of [1280, 390]) {
     await ada.sees("10,000 messages, 1 cause");
     await ada.inspects("dead");
     const mended = shop.relay({ orders: orders.url });
-    await ada.presses("Redrive all dead letters of orders with invalid_message_group");
+    await ada.presses("Redrive all dead letters of orders with too_large");
     await ada.sees("Dry run: this matches 10,000 messages");
     await ada.types("Messages a second", "1000");
     await ada.inspects("redrive");
     assert.equal(await orders.size(), 0);
-    await ada.confirms("Redrive", "orders need no group");
+    await ada.confirms("Redrive", "orders may be large");
     await ada.sees("Redrove 10,000 messages");
     await ada.sees("No dead letter matches");
     const spread = shop.sql("SELECT extract(epoch FROM max(available_at) - min(available_at)) FROM outbox.message WHERE id <= 10000");
@@ -58,7 +58,7 @@ for (const width of [1280, 390]) {
     await mended.stop();
 
     await ada.follows("Audit");
-    await ada.sees(/ada (as|on) .*redrive.*orders need no group10,000/);
+    await ada.sees(/ada (as|on) .*redrive.*orders may be large10,000/);
     assert.equal(await ada.page.getByText("Redrove").count(), 0);
     await ada.inspects("audit");
     await ada.page.goto(order42);

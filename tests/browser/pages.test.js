@@ -15,7 +15,7 @@ test("the demo ends in a console on its data", async (t) => {
   await ada.inspects("demo");
   await ada.sees("Dead messages hold their groups");
   await ada.follows("Open message");
-  await ada.sees("invalid_message_group");
+  await ada.sees("too_large");
 });
 
 test("pages say when they are empty, loading or out of date, and recover", async (t) => {

@@ -105,12 +105,12 @@ def test_the_inbox_works_inside_powertools(model: Any, owner: Any) -> None:
     assert (numbers, response) == ([1], {"batchItemFailures": [{"itemIdentifier": bad["messageId"]}]})
 
 
-def test_a_list_or_a_group_that_a_fifo_queue_refuses_is_an_error(owner: Any) -> None:
-    messages: Any = enqueue(owner, {"message_group": "order 1"})
+def test_a_list_is_an_error_and_a_group_that_aws_refuses_is_its_digest(owner: Any) -> None:
+    messages: Any = enqueue(owner, {"message_group": "Zürich AG"})
     with pytest.raises(TypeError, match="one message"):
         sqs_record(messages)
-    with pytest.raises(ValueError, match="FIFO queue refuses"):
-        sqs_record(messages[0], fifo=True)
+    group = sqs_record(messages[0], fifo=True)["attributes"]["MessageGroupId"]
+    assert group == "sha256:7fd1a2a1e316c9b87f0ed4f727a18f8e3e15286909bc32fbf96772a184fc93d9"
 
 
 @pytest.mark.parametrize("fields", [{"correlation_id": "c-42"}, {"content_type": "text/plain"}])

@@ -95,10 +95,11 @@ test("Powertools handles two copies of a message", async () => {
   assert.deepEqual(bodies, [BYTES, BYTES]);
 });
 
-test("a promise, or a group that a FIFO queue refuses, is an error", async () => {
-  const [message = assert.fail()] = await enqueue({ messageGroup: "order 1" });
+test("a promise is an error, and a group that AWS refuses is its digest", async () => {
+  const [message = assert.fail()] = await enqueue({ messageGroup: "Zürich AG" });
   assert.throws(() => sqsRecord(Promise.resolve(message) as never), /awaited result/);
-  assert.throws(() => sqsRecord(message, { fifo: true }), /FIFO queue refuses/);
+  const { MessageGroupId } = sqsRecord(message, { fifo: true }).attributes;
+  assert.equal(MessageGroupId, "sha256:7fd1a2a1e316c9b87f0ed4f727a18f8e3e15286909bc32fbf96772a184fc93d9");
 });
 
 test("a message whose attributes do not fit has no record", () => {

@@ -85,11 +85,11 @@ impl<'a> Stage<'a> {
 
         let mut destinations = serde_json::Map::new();
         destinations.insert("billing".to_owned(), new_orders.url.clone().into());
-        destinations.insert("orders".to_owned(), orders.url.clone().into());
         destinations.insert("events".to_owned(), events.into());
-        // A fair queue, which takes message groups.
-        let fair = json!({ "target": invoices.url, "fair": true });
-        destinations.insert("invoices".to_owned(), fair);
+        for (name, queue) in [("orders", &orders), ("invoices", &invoices)] {
+            destinations
+                .insert(name.to_owned(), json!({ "target": queue.url, "max_bytes": 4_096 }));
+        }
         let emulator = Emulator::start(logs).await?;
         let relay = start_relay(&emulator, database, &destinations)?;
         let client = database.connect().await?;
@@ -108,8 +108,8 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Restarts the relay, with invoices on a plain queue.
-    pub(crate) async fn deploy_invoices_without_groups(&mut self) -> Result<()> {
+    /// Restarts the relay, without its small limit for invoices.
+    pub(crate) async fn allow_large_invoices(&mut self) -> Result<()> {
         self.destinations.insert("invoices".to_owned(), self.invoices.url.clone().into());
         self.relay.stop().await?;
         self.relay = start_relay(&self.emulator, &self.scratch.database, &self.destinations)?;

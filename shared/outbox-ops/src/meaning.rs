@@ -104,8 +104,8 @@ pub const CLASSES: &[Class] = &[
             },
             Row {
                 codes: "invalid_message_group",
-                meaning: "a FIFO or fair target needs a group of 1 to 128 ASCII letters, digits or punctuation marks",
-                advice: correct!("change the target and redrive, or", "the group"),
+                meaning: "a relay before 0.13.0 could not send a group that AWS doesn't accept, such as one with a space",
+                advice: "once no such relay runs, redrive it. Its group is then sent as a digest",
             },
             Row {
                 codes: "too_many_attributes",

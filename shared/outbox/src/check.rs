@@ -1,4 +1,4 @@
-//! What can never be sent: the character, attribute, group and size rules of SQS and SNS.
+//! What can never be sent: the character, attribute and size rules of SQS and SNS.
 //!
 //! AWS would refuse a message that breaks one on every attempt, and its whole request with it. So
 //! it is marked dead before it is sent. The rules come from the SQS pages "Message quotas" and
@@ -13,7 +13,7 @@ use crate::attribute::{Attribute, AttributeType};
 use crate::claim_check::RESERVED_ATTRIBUTES;
 use crate::defect::Defect;
 use crate::destination::Destination;
-use crate::limits::{MAX_ATTRIBUTE_NAME_CHARS, MAX_GROUP_CHARS, MAX_NUMBER_DIGITS};
+use crate::limits::{MAX_ATTRIBUTE_NAME_CHARS, MAX_NUMBER_DIGITS};
 
 pub(crate) fn payload(payload: &str) -> Result<(), Defect> {
     if payload.is_empty() {
@@ -29,26 +29,6 @@ pub(crate) fn size(bytes: usize, destination: &Destination) -> Result<(), Defect
         return Err(Defect::TooLarge { bytes, limit, destination });
     }
     Ok(())
-}
-
-/// A group must be a valid `MessageGroupId` only if it is sent to the target.
-pub(crate) fn group(group: Option<&str>, destination: &Destination) -> Result<(), Defect> {
-    let is_sent = destination.target.is_fifo() || destination.fair;
-    let Some(group) = group.filter(|_| is_sent) else { return Ok(()) };
-    let n_chars = group.chars().count();
-    let problem = if group.is_empty() {
-        "is empty".to_owned()
-    } else if n_chars > MAX_GROUP_CHARS {
-        format!("has {n_chars} characters")
-    } else if let Some((at, c)) = group.char_indices().find(|(_, c)| !c.is_ascii_graphic()) {
-        match c {
-            ' ' => format!("has a space at byte {at}"),
-            _ => format!("has the character U+{:04X} at byte {at}", u32::from(c)),
-        }
-    } else {
-        return Ok(());
-    };
-    Err(Defect::Group { problem })
 }
 
 /// The headers as attributes. Numbers keep their stored digits, because a float would print 1.10 as
@@ -195,7 +175,6 @@ mod tests {
     }
 
     const QUEUE: &str = "arn:aws:sqs:eu-west-1:1:q";
-    const FIFO: &str = "arn:aws:sqs:eu-west-1:1:q.fifo";
 
     #[test]
     fn an_empty_payload_is_a_defect_and_json_null_is_not() {
@@ -355,34 +334,6 @@ mod tests {
             let defect = header(number).unwrap_err();
             assert_eq!(defect.code(), "invalid_attribute_value", "{number}");
             assert!(!defect.to_string().contains(number), "{defect}");
-        }
-    }
-
-    /// A plain standard queue is sent no `MessageGroupId`.
-    #[test]
-    fn an_invalid_group_id_is_a_defect_for_a_fifo_queue_but_not_a_standard_one() {
-        let long = "g".repeat(129);
-        for group in ["a b", "tab\t", "🦀", &long, ""] {
-            assert_eq!(
-                defect_of(FIFO, |m| m.message_group = Some(group.into())),
-                Some("invalid_message_group")
-            );
-            assert_eq!(defect_of(QUEUE, |m| m.message_group = Some(group.into())), None);
-        }
-        let longest = "g".repeat(128);
-        assert_eq!(defect_of(FIFO, |m| m.message_group = Some(longest)), None);
-    }
-
-    #[test]
-    fn the_error_for_an_invalid_group_gives_the_cause_without_showing_the_group() {
-        let long = "g".repeat(129);
-        for (wrong, expected) in [
-            ("tenant a", "has a space at byte 6"),
-            ("zürich", "has the character U+00FC at byte 1"),
-            (long.as_str(), "has 129 characters"),
-        ] {
-            let error = group(Some(wrong), &destination(FIFO)).unwrap_err().to_string();
-            assert!(error.contains(expected) && !error.contains(wrong), "{error}");
         }
     }
 }

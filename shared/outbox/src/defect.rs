@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::limits::{MAX_ATTRIBUTES, MAX_GROUP_CHARS};
+use crate::limits::MAX_ATTRIBUTES;
 
 /// Why a message can never be sent as it is. The text goes into `last_error`. It gives positions
 /// and sizes, but never the payload or a header's value.
@@ -114,14 +114,6 @@ pub enum Defect {
     /// The column `headers` is not a JSON object.
     #[error("the headers are not a JSON object")]
     Headers,
-    /// The message group can't be a `MessageGroupId`.
-    #[error(
-        "the message group {problem}; a FIFO target takes 1 to {MAX_GROUP_CHARS} ASCII letters, digits and punctuation marks"
-    )]
-    Group {
-        /// Which rule.
-        problem: String,
-    },
     /// The message has used up its attempts by crashing its relay, even when it was sent alone.
     #[error(
         "claimed {attempts} times (limit {max_attempts}) without an outcome, even when sent \
@@ -151,7 +143,6 @@ impl Defect {
             Self::MissingSubject(_) | Self::InvalidSubject(_) => "invalid_subject",
             Self::AttributeValue { .. } => "invalid_attribute_value",
             Self::Headers => "invalid_headers",
-            Self::Group { .. } => "invalid_message_group",
             Self::NoOutcome { .. } => "no_outcome",
         }
     }

@@ -1,5 +1,6 @@
 //! An entry: a message made ready for the wire, exactly as it will be sent each time.
 
+use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use crate::attribute::Attribute;
@@ -12,7 +13,7 @@ use crate::cloud_event;
 use crate::defect::Defect;
 use crate::destination::Destination;
 use crate::envelope::Envelope;
-use crate::limits::MAX_ATTRIBUTES;
+use crate::limits::{MAX_ATTRIBUTES, MAX_GROUP_CHARS};
 use crate::message::Message;
 use crate::target::Target;
 use crate::trace::TraceContext;
@@ -111,7 +112,6 @@ impl Entry {
         outbox: Option<Uuid>,
     ) -> Result<EntryParts, Defect> {
         check::payload(&message.payload)?;
-        check::group(message.message_group.as_deref(), destination)?;
         match &destination.target {
             Target::Queue { .. } | Target::Topic { .. } => {}
             Target::ClassicBus(bus) => {
@@ -313,13 +313,20 @@ impl Attributes {
 /// own. With a shared default group, one failure would hold them all back. A standard queue gets
 /// the group only if the destination is `fair`.
 fn group_id(message: &Message, destination: &Destination) -> Option<String> {
-    if destination.target.is_fifo() {
-        Some(message.message_group.clone().unwrap_or_else(|| message.message_id.to_string()))
-    } else if destination.fair {
-        message.message_group.clone()
-    } else {
-        None
+    let is_fifo = destination.target.is_fifo();
+    match &message.message_group {
+        Some(group) => (is_fifo || destination.fair).then(|| as_aws_accepts(group)),
+        None => is_fifo.then(|| message.message_id.to_string()),
     }
+}
+
+/// The group itself, or else its digest. The packages' test records compute the same.
+fn as_aws_accepts(group: &str) -> String {
+    if (1..=MAX_GROUP_CHARS).contains(&group.len()) && group.bytes().all(|b| b.is_ascii_graphic()) {
+        return group.to_owned();
+    }
+    let digits = Sha256::digest(group).into_iter().map(|byte| format!("{byte:02x}"));
+    format!("sha256:{}", digits.collect::<String>())
 }
 
 /// It is the row's own id, so that a target doesn't take a replay's copy for its original. It names
@@ -434,6 +441,23 @@ mod tests {
         let entry = Entry::prepare(message, &destination, None).unwrap();
         assert_eq!(entry.group_id.as_deref(), Some("tenant-1"));
         assert_eq!(entry.deduplication_id, None);
+    }
+
+    #[test]
+    fn a_group_that_aws_would_refuse_is_sent_as_its_digest() {
+        let fair = Destination { fair: true, ..queue("q") };
+        for destination in [queue("q.fifo"), fair] {
+            let sent = |group: &str| {
+                let message = Message { message_group: Some(group.into()), ..message(7) };
+                Entry::prepare(message, &destination, None).unwrap().group_id.unwrap()
+            };
+            let digest = "sha256:7fd1a2a1e316c9b87f0ed4f727a18f8e3e15286909bc32fbf96772a184fc93d9";
+            assert_eq!(sent("Zürich AG"), digest);
+            for group in ["a b", "tab\t", "🦀", &"g".repeat(129), ""] {
+                assert!(sent(group).starts_with("sha256:") && sent(group) != digest, "{group}");
+            }
+            assert_eq!(sent(&"g".repeat(128)), "g".repeat(128));
+        }
     }
 
     const TRACEPARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";

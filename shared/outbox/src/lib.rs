@@ -64,7 +64,7 @@ pub use duration::ambiguous_duration;
 pub use entry::{Entry, Rejected};
 pub use envelope::{Envelope, Source, SourceError};
 pub use json::json_problem;
-pub use limits::{MAX_ATTRIBUTES, MAX_GROUP_CHARS};
+pub use limits::MAX_ATTRIBUTES;
 pub use message::{ClaimToken, Message, NewMessage};
 pub use outcome::{
     AWS_FAULT_CODES, DeadReason, Failure, FailureClass, Mark, Outcome, RELAY_FAULT_CODES, Scope,

@@ -23,7 +23,7 @@ pub(crate) const MAX_BYTES_RANGE: RangeInclusive<usize> = 1_024..=MAX_MESSAGE_BY
 pub const MAX_ATTRIBUTES: usize = 10;
 
 /// Most characters of `MessageGroupId`.
-pub const MAX_GROUP_CHARS: usize = 128;
+pub(crate) const MAX_GROUP_CHARS: usize = 128;
 
 /// Most characters of an attribute's name.
 pub(crate) const MAX_ATTRIBUTE_NAME_CHARS: usize = 256;

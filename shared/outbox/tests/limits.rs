@@ -205,13 +205,6 @@ fn faults(message: &Message, destination: &Destination) -> BTreeSet<&'static str
     fault_if(message.payload.is_empty(), "empty_payload");
     fault_if(!is_xml(&message.payload), "invalid_character");
 
-    let is_fifo = destination.target.address().rsplit('.').next() == Some("fifo");
-    if let Some(group) = message.message_group.as_ref().filter(|_| is_fifo || destination.fair) {
-        let is_group = (1..=128).contains(&group.chars().count())
-            && group.bytes().all(|b| (b'!'..=b'~').contains(&b));
-        fault_if(!is_group, "invalid_message_group");
-    }
-
     let mut attributes = vec![
         ("message_id".to_owned(), message.message_id.to_string()),
         ("message_type".to_owned(), message.message_type.clone()),

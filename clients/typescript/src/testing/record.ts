@@ -92,10 +92,8 @@ function typed(value: string | number): SqsRecord["messageAttributes"][string] {
 }
 
 function fifoAttributes({ id, messageId, messageGroup }: EnqueuedMessage): Partial<SqsRecord["attributes"]> {
-  const group = messageGroup ?? messageId;
-  if (!FIFO_GROUP.test(group)) {
-    throw new RangeError("a FIFO queue refuses this messageGroup: use up to 128 printable ASCII characters, without spaces");
-  }
+  const name = messageGroup ?? messageId;
+  const group = FIFO_GROUP.test(name) ? name : `sha256:${createHash("sha256").update(name).digest("hex")}`;
   return { MessageGroupId: group, MessageDeduplicationId: messageId, SequenceNumber: id.padStart(20, "0") };
 }
 

@@ -6,7 +6,7 @@ use crate::console::Console;
 use crate::stage::Stage;
 use crate::steps::relay::{Invoice, RunReport};
 
-const REASON: &str = "invoices need no fair queue";
+const REASON: &str = "invoices may be large";
 
 pub(crate) async fn is_redriven(
     stage: &mut Stage<'_>,
@@ -19,20 +19,13 @@ pub(crate) async fn is_redriven(
     let sql = "SELECT last_error_code FROM outbox.dead_letter WHERE id = $1";
     let row = stage.client.query_opt(sql, &[&invoice.id]).await?;
     let row = row.context("the invoice is not in outbox.dead_letter")?;
-    console.check(
-        "why the invoice is dead",
-        "invalid_message_group",
-        row.try_get("last_error_code")?,
-    )?;
-    console.note(
-        "The invoice's group, \"customer 7\", has a space. Its destination is a fair queue,\n\
-         so the relay must pass the group to SQS, and SQS allows no space in a group.",
-    );
+    console.check("why the invoice is dead", "too_large", row.try_get("last_error_code")?)?;
+    console.note("The invoice has almost 5 kB, and its destination's max_bytes allows only 4.");
 
-    stage.deploy_invoices_without_groups().await?;
+    stage.allow_large_invoices().await?;
     console.note(
-        "Invoices don't need a fair queue, so the operator turns that option off.\n\
-         The relay now leaves the group out, and the invoice can be sent again (a redrive).",
+        "The queue takes much more, so the operator removes that limit.\n\
+         The invoice can now be sent again (a redrive).",
     );
     let n_redriven = stage.operator.redrive(invoice.id, REASON, console).await?;
     console.count(1, "redriven", n_redriven)?;
@@ -45,7 +38,11 @@ pub(crate) async fn is_redriven(
     };
     console.count(1, "message in the invoices' queue", received.len())?;
     for message in &received {
-        console.check("its body", invoice.payload, &message.body)?;
+        console.check(
+            "its body is unchanged",
+            "true",
+            &(message.body == invoice.payload).to_string(),
+        )?;
         let (expected, found) = (invoice.message_id.to_string(), message.message_id.to_string());
         console.check("its message id", &expected, &found)?;
     }
@@ -53,6 +50,6 @@ pub(crate) async fn is_redriven(
         stage.value("SELECT reason FROM outbox.audit WHERE action = 'redrive'").await?;
     console.check("reason in the audit", REASON, &reason)?;
     console.promise("An invalid message blocks nobody", "2 dead, all others sent in that run");
-    console.promise("A dead message is kept for redrive", "invalid_message_group, then delivered");
+    console.promise("A dead message is kept for redrive", "too_large, then delivered");
     Ok(())
 }

@@ -25,7 +25,7 @@ pub(crate) struct RunReport {
 pub(crate) struct Invoice {
     pub(crate) id: i64,
     pub(crate) message_id: Uuid,
-    pub(crate) payload: &'static str,
+    pub(crate) payload: String,
 }
 
 pub(crate) async fn publishes_what_is_due(
@@ -38,7 +38,7 @@ pub(crate) async fn publishes_what_is_due(
     let invoice = enqueue_others(stage).await?;
     console.note(
         "Four more messages are pending:\n\
-         - an invoice and a fax, whose group names contain a space (SQS forbids it)\n\
+         - an invoice and a fax, which are larger than this relay allows\n\
          - a letter, for a destination that this relay doesn't have\n\
          - a reminder, scheduled for next week",
     );
@@ -57,18 +57,19 @@ pub(crate) async fn publishes_what_is_due(
 
 /// The messages that don't belong to an order.
 async fn enqueue_others(stage: &Stage<'_>) -> Result<Invoice> {
-    let payload = r#"{ "invoice": 7001, "due": "in 30 days" }"#;
+    let payload =
+        format!(r#"{{ "invoice": 7001, "terms": "{}" }}"#, "Pay in 30 days. ".repeat(300));
     let message_id = Uuid::now_v7();
     let enqueued = stage
         .client
         .query_one(
-            "SELECT outbox.enqueue(destination => 'orders', message_type => 'fax.v1', payload => 'beep',
-                                   message_group => 'line 7'),
+            "SELECT outbox.enqueue(destination => 'orders', message_type => 'fax.v1', payload => repeat('beep', 1200),
+                                   message_group => 'line-7'),
                     outbox.enqueue(destination => 'letters', message_type => 'letter.v1', payload => 'Dear'),
                     outbox.enqueue(destination => 'events', message_type => 'reminder.v1', payload => '{}',
                                    available_at => now() + interval '7 days'),
                     outbox.enqueue(destination => 'invoices', message_type => 'invoice.v1',
-                                   payload => $1, message_id => $2, message_group => 'customer 7') AS invoice",
+                                   payload => $1, message_id => $2) AS invoice",
             &[&payload, &message_id],
         )
         .await?;

@@ -203,5 +203,5 @@ fn a_custom_bus_gets_the_event_of_a_classic_bus_with_the_ids_of_a_fifo_target() 
     assert_eq!(entry.body(), prepare(message(1)).unwrap().body());
     assert_eq!((entry.group_id.as_deref(), &entry.deduplication_id), (Some("customer-1"), &id));
     assert_eq!(in_group(None).unwrap().group_id, id);
-    assert_eq!(in_group(Some(&"g".repeat(129))).unwrap_err(), "invalid_message_group");
+    assert!(in_group(Some("Acme Ltd")).unwrap().group_id.unwrap().starts_with("sha256:"));
 }

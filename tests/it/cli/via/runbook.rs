@@ -108,7 +108,7 @@ impl Incident {
 
 #[tokio::test]
 async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
-    let [save, update, _, show, redrive, _] = steps("Correct a dead message");
+    let [save, update, show, redrive] = steps("Correct a dead message");
     let incident = Incident::new(&["g"; 2]).await;
     for (id, message_id) in ["1", "2"].into_iter().zip(&incident.ids) {
         // The second message dies only after the first has been corrected and sent.
@@ -135,7 +135,7 @@ async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
 /// Row ids repeat between outboxes, and step 2 uses another connection than step 1.
 #[tokio::test]
 async fn a_correction_that_was_meant_for_another_outbox_changes_nothing() {
-    let [_, update, _, _, _, _] = steps("Correct a dead message");
+    let [_, update, _, _] = steps("Correct a dead message");
     let incident = Incident::new(&["g"]).await;
     incident.relay(json!({"max_bytes": 1_024})).await;
     let update = update.replace("MESSAGE_ID", &Uuid::new_v4().to_string()).replace("ID", "1");
@@ -145,17 +145,14 @@ async fn a_correction_that_was_meant_for_another_outbox_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_renamed_group_arrives_in_order_whether_one_or_all_of_its_messages_were_dead() {
-    let [save, _, rename, _, _, redrive] = steps("Correct a dead message");
-    for on_dead in ["hold", "continue"] {
-        let incident = Incident::new(&["Acme Ltd"; 3]).await;
-        incident.relay(json!({"on_dead": on_dead})).await;
-        incident.follow(&save.replace("ID", "1")).await;
-        incident.sql_as("owner", &rename).await;
-        incident.relay(json!({"on_dead": on_dead})).await;
-        incident.follow(&redrive).await;
-        incident.assert_delivers(&[1, 2, 3]).await;
-    }
+async fn a_group_with_a_space_that_an_old_relay_has_killed_arrives_in_order_after_a_redrive() {
+    let [redrive, _] = steps("Redrive or discard");
+    let incident = Incident::new(&["Acme Ltd"; 3]).await;
+    incident.relay(json!({"max_bytes": 1_024})).await;
+    let killed = "UPDATE outbox.message SET last_error_code = 'invalid_message_group' WHERE id = 1";
+    incident.db.run(killed).await;
+    incident.follow(&redrive.replace("too_large", "invalid_message_group")).await;
+    incident.assert_delivers(&[1, 2, 3]).await;
 }
 
 #[tokio::test]

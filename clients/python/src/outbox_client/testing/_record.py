@@ -78,7 +78,7 @@ def _typed(value: str | float) -> dict[str, Any]:
 def _fifo_attributes(message: EnqueuedMessage) -> dict[str, str]:
     group = message.message_group or str(message.message_id)
     if not _FIFO_GROUP.fullmatch(group):
-        raise ValueError("a FIFO queue refuses this message_group: use up to 128 printable ASCII characters, without spaces")
+        group = f"sha256:{hashlib.sha256(group.encode()).hexdigest()}"
     return {"MessageGroupId": group, "MessageDeduplicationId": str(message.message_id), "SequenceNumber": f"{message.id:020}"}
 
 
