@@ -154,7 +154,7 @@ def test_django_upgrades_an_outbox_that_it_did_not_install(project: DjangoClient
         servers.execute(empty_url, file.read_text("utf-8"))
     project.execute("SELECT outbox.enqueue('orders', 'old', '{}')")
     with pytest.raises(SetupError, match="too old"), project.transaction():
-        project.call("enqueue", "orders", "t", {})
+        project.call("cancel", 1)
     manage(project, "migrate")
     assert_up_to_date(empty_url)
     project.helper("assert_enqueued", "orders", "old")

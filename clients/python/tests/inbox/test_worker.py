@@ -259,11 +259,13 @@ def test_a_hung_handler_ends_the_worker_which_returns_its_other_messages(
 
     queue, release = new_queue(), threading.Event()
     queue.send("a", "hang", "b", "c")
+    consumer = queue.url.rpartition("/")[2]  # An earlier test's hung thread may still record its failure.
     with pytest.raises(NotCommitted, match="still running"):
-        wait(library.inbox().work(queue.url, library.native(handler), concurrency=1, timeout=timedelta(seconds=2)))
+        wait(library.inbox(consumer).work(queue.url, library.native(handler), concurrency=1, timeout=timedelta(seconds=2)))
     release.set()
     assert (effects(), queue.counts()) == (["a"], (2, 1))
-    assert owner.execute("SELECT error_type FROM outbox.failing").fetchall() == [{"error_type": "out_of_time"}]
+    failing = owner.execute("SELECT error_type FROM outbox.failing WHERE consumer = %s", [consumer])
+    assert failing.fetchall() == [{"error_type": "out_of_time"}]
 
 
 @only("psycopg_function")
