@@ -166,7 +166,7 @@ class Delivery:
                 yield checkout, handling
         except BaseException as error:
             is_interrupted = not isinstance(error, Exception)  # A statement may still be running.
-            self.has_lost_connection = is_interrupted or checkout.is_lost() or sqlstate_of(error).startswith(_STATES_OF_LOST_CONNECTION)
+            self.has_lost_connection = is_interrupted or checkout.is_lost() or _shows_lost_connection(error)
             raise
         finally:
             being_handled.reset(token)
@@ -179,3 +179,9 @@ class Delivery:
             return {}
         left = min(max(math.ceil(seconds * 1000), 2), _MOST_MILLISECONDS)  # Zero is no limit.
         return {"left": str(left), "half": str(left // 2)}  # A duplicate that waits for a lock must leave time for the other messages.
+
+
+def _shows_lost_connection(error: BaseException) -> bool:
+    """asyncpg raises `InternalClientError` if it has read the server's last error, but not yet the end of the connection."""
+    is_half_closed = type(getattr(error, "orig", error)).__name__ == "InternalClientError"
+    return is_half_closed or sqlstate_of(error).startswith(_STATES_OF_LOST_CONNECTION)
