@@ -16,8 +16,8 @@ const EXCEPTIONS = {
   "kysely-0.28": pinned["kysely-0.28"],
   pnpm: pinned.pnpm,
 };
-/** The linter is not needed. npm installs the newest nestjs-cls that @nestjs-cls/transactional accepts. */
-const LEFT_OUT = ["@biomejs/biome", "nestjs-cls"];
+/** The linter is not needed. npm installs the newest of nestjs-cls's packages that its adapter for TypeORM accepts. */
+const LEFT_OUT = ["@biomejs/biome", "nestjs-cls", "@nestjs-cls/transactional"];
 
 for (const name of Object.keys(pinned)) {
   if (!LEFT_OUT.includes(name)) console.log(`${name}@${EXCEPTIONS[name] ?? "latest"}`);
