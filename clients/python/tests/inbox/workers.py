@@ -38,6 +38,10 @@ class ConsumerQueue:
         return int(attributes["ApproximateNumberOfMessages"]), int(attributes["ApproximateNumberOfMessagesNotVisible"])
 
     def is_empty(self) -> bool:
+        """Asks twice, because the emulator counts a message nowhere while it is being received."""
+        if self.counts() != (0, 0):
+            return False
+        time.sleep(0.2)
         return self.counts() == (0, 0)
 
     def dead_bodies(self) -> list[str]:
