@@ -39,15 +39,16 @@ Definers:
   move_bookmark: The relay may not write the bookmark, because a wrong one delays messages. This computes it from the table.
   move_if_overtaken: Producers may not read a message's group, or change its id. This renumbers only rows of their own transaction.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
-  keep_targets: The relay may not write a destination's kept target. This changes it only where no operator is needed.
+  keep_targets: The relay may not write a destination's kept target. This only sets the first one, and records refusals.
   note_failure: Consumers may not read the inbox or the failures. This records one failure, deletes some that are over, and says only whether that message is finished.
+  note_identity: The login that restores rows may not be an operator's. This only pauses the outbox.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
   note_place: No role may write `outbox.place`, but the S3 locations that copied rows name must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
   purge_inbox: Consumers may not read or delete rows of the inbox. This deletes only expired ones and failures that are over, and takes no arguments.
-  record_identity: No role may write `outbox.identity`. This changes it only if it is still as the caller read it.
+  record_identity: No role may write `outbox.identity`. This changes it only if it is still as the caller read it, and pauses a clone.
   record_place: No role may write `outbox.place`, because an erasure relies on it. This only adds or confirms an S3 location.
   record_purge: No role may write `outbox.identity`. This changes only the purge's settings.
   record_run: Programs may not edit the history in `outbox.run`. This records one run, and deletes only old or idle ones.
@@ -58,6 +59,7 @@ Definers:
 # For each trigger: why it exists.
 Triggers:
   destination_names_place: A restore or a subscription may copy this table without `outbox.place`. It keeps the location of large bodies there, for erasures.
+  identity_inserted: A restore into a used outbox brings another outbox's messages. It pauses the outbox before a relay can claim them.
   message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
   message_committed: A group must be sent in the order of its commits. At the commit, it draws new ids for messages that another transaction has overtaken.
   message_counted: The part of `message_updated` that checks a message's two counters. It is separate so that a claim has only a short condition to parse.

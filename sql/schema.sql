@@ -72,9 +72,12 @@ DECLARE
         [25, "function", ["target_account"]],
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
-        [26, "function", ["do_note_failure", "give_up", "note_failure", "purge_failures"]],
+        [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.served_until", "identity.n_known"]],
+        [26, "function", ["do_note_failure", "give_up", "note_failure", "note_identity", "pause_copy"]],
+        [26, "function", ["pause_if_merged", "purge_failures", "refuses_target"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
-        [26, "table", ["failing", "inbox_failure"]]
+        [26, "table", ["failing", "inbox_failure"]],
+        [26, "trigger", ["identity.identity_inserted"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -347,6 +350,9 @@ CREATE TABLE outbox.destination (
     refused_target    text,
     refused_at        timestamptz,
     lacks_relay       boolean NOT NULL DEFAULT false,
+    reaches_aws       boolean NOT NULL DEFAULT false,
+    refused_by        text,
+    served_until      timestamptz,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -370,11 +376,14 @@ COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a r
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
-COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume -\-target`.';
-COMMENT ON COLUMN outbox.destination.kept_stamp IS 'The running server, database and table in which kept_target was last used or accepted. A copy never matches it.';
-COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of the relay that was last refused.';
-COMMENT ON COLUMN outbox.destination.refused_at IS 'When a relay was last refused, to within a minute.';
-COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether only refused relays have run since the refusals began.';
+COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have. It is never an emulator''s. Change it with `outbox resume -\-target`.';
+COMMENT ON COLUMN outbox.destination.kept_stamp IS 'Unused. Programs of 0.12.0 write it.';
+COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of a relay that was refused lately.';
+COMMENT ON COLUMN outbox.destination.refused_at IS 'When that relay was last refused, to within a minute.';
+COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether a relay was refused while no other was serving the destination.';
+COMMENT ON COLUMN outbox.destination.reaches_aws IS 'Whether a relay has had kept_target with an endpoint of AWS. A relay at an emulator is then refused.';
+COMMENT ON COLUMN outbox.destination.refused_by IS 'The name of the refused relay.';
+COMMENT ON COLUMN outbox.destination.served_until IS 'By when a relay with kept_target will poll again. It is renewed only while refused_target is set.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
@@ -3040,6 +3049,7 @@ CREATE TABLE IF NOT EXISTS outbox.identity (
     names         jsonb NOT NULL,
     unsure_ids    uuid[] NOT NULL,
     purge         jsonb,
+    n_known       integer NOT NULL DEFAULT 1,
     PRIMARY KEY (id)
 );
 COMMENT ON TABLE outbox.identity IS 'Whose outbox this is. It gets its row at the first use. Keep it in dumps and publications.';
@@ -3055,6 +3065,7 @@ COMMENT ON COLUMN outbox.identity.created_ms IS 'Its first sign of use, in milli
 COMMENT ON COLUMN outbox.identity.names IS 'Each source name that it has had, and since when.';
 COMMENT ON COLUMN outbox.identity.unsure_ids IS 'Earlier ids. Each is either its own or that of an outbox that it was copied from.';
 COMMENT ON COLUMN outbox.identity.purge IS 'The settings of the deployed purge. They name the id, so a copy does not follow them.';
+COMMENT ON COLUMN outbox.identity.n_known IS 'How many rows this table had when it was last checked. A further one pauses the outbox.';
 
 CREATE TABLE IF NOT EXISTS outbox.place (
     id      uuid NOT NULL DEFAULT gen_random_uuid(),
@@ -3133,6 +3144,17 @@ BEGIN
 
     IF id <> old_id THEN
         UPDATE outbox.replay AS r SET is_cancelled = true, ended_at = now() WHERE r.ended_at IS NULL;
+        -- A copy that keeps its name may be a restore. Each search for an unsent message has its own index.
+        IF coalesce(source, 'default') <> coalesce(old_source, 'default') AND (
+            EXISTS (SELECT FROM outbox.message AS m
+                    WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL)
+            OR EXISTS (SELECT FROM outbox.message AS m
+                       WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL)
+            OR EXISTS (SELECT FROM outbox.message AS m WHERE m.dead_at IS NOT NULL)
+        ) THEN
+            PERFORM outbox.pause_copy(format('a clone of %s, with its unsent messages. Discard them, unless they are to go out under the new name',
+                                             coalesce(encode(old_source, 'escape'), 'another outbox')));
+        END IF;
     END IF;
     IF disowned <> '{}' THEN
         DELETE FROM outbox.place AS p WHERE p.address = ANY (disowned) AND p.address <> ALL (unsure);
@@ -3199,19 +3221,74 @@ ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
 ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 -- end sql/schema/identity.sql
 
--- begin sql/schema/targets.sql
--- A destination keeps its target, so that another environment's relay can't take its messages.
+-- begin sql/schema/copies.sql
+-- An outbox that may hold another one's messages is paused, until an operator has looked at them.
 --
--- The first relay sets kept_target. A relay with another target replaces it only within the same account, and only in the database
--- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
--- accepts its target (shared/outbox-ops/src/pause/accept_target.sql).
+--   A clone under another source name   outbox.record_identity pauses it. No inbox would drop its messages as duplicates.
+--   Rows restored into a used outbox    They bring a second row of outbox.identity. The destinations may have kept their own targets.
 --
--- The column `target` is what operators read: the target of the last relay that was not refused, which may be an emulator's. Each such
--- relay corrects it, so it never goes on naming the target of a relay that has stopped.
+-- The trigger notices that row before any restored message can be claimed. A restore may turn triggers off, so each poll checks too.
 
+-- It writes no audit row, because a restore that is still running would reset the audit's ids to below that row's.
+CREATE OR REPLACE FUNCTION outbox.pause_copy(reason text) RETURNS void
+LANGUAGE sql
+AS $function$
+    -- It replaces a pause that was copied too, because the end of that one must not send these messages.
+    INSERT INTO outbox.destination (name, paused_at, paused_by, pause_reason) VALUES ('*', now(), 'outbox', reason)
+    ON CONFLICT (name) DO UPDATE SET paused_at = excluded.paused_at, paused_by = excluded.paused_by, pause_reason = excluded.pause_reason;
+$function$;
+COMMENT ON FUNCTION outbox.pause_copy IS 'Pauses all destinations of an outbox that may hold another one''s messages.';
+
+CREATE OR REPLACE FUNCTION outbox.pause_if_merged() RETURNS void
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    n_rows  bigint;
+    n_known integer;
+BEGIN
+    SELECT count(*), max(i.n_known) INTO n_rows, n_known FROM outbox.identity AS i;
+    IF (n_rows <> n_known) IS NOT TRUE THEN
+        RETURN;
+    END IF;
+
+    -- Of two sessions, only the first finds a row to change.
+    UPDATE outbox.identity AS i SET n_known = n_rows WHERE i.n_known <> n_rows;
+    -- A subscription brings the publisher's pauses, and would stop at a row of our own.
+    IF FOUND AND n_rows > n_known AND NOT EXISTS (SELECT FROM pg_catalog.pg_subscription_rel WHERE srrelid = 'outbox.identity'::regclass) THEN
+        PERFORM outbox.pause_copy('rows of another outbox were restored into this one. Discard its unsent messages, unless they are to go out from here');
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.pause_if_merged IS 'Pauses the outbox once if outbox.identity has gained a further row.';
+
+CREATE OR REPLACE FUNCTION outbox.note_identity() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- A tool that clones a schema must not pause the original. The clone's first poll makes the check.
+    IF TG_TABLE_SCHEMA = (parse_ident('outbox.message'))[1] THEN
+        PERFORM outbox.pause_if_merged();
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_identity IS 'Calls outbox.pause_if_merged for a new row of outbox.identity.';
+
+CREATE OR REPLACE TRIGGER identity_inserted AFTER INSERT ON outbox.identity FOR EACH ROW EXECUTE FUNCTION outbox.note_identity();
+ALTER TABLE outbox.identity ENABLE ALWAYS TRIGGER identity_inserted;
+-- end sql/schema/copies.sql
+
+-- begin sql/schema/targets.sql
+-- A destination keeps its first target, so that another environment's relay can't take its messages. A relay with any other is refused,
+-- until an operator accepts that one (shared/outbox-ops/src/pause/accept_target.sql).
+--
+-- An emulator's account is never kept. Once a relay has reached the target at AWS, a relay with an emulator's endpoint is refused too.
+-- The column `target` has no part in this. It is only shown to people.
+
+-- LocalStack has the first of these accounts, and moto the second. `Target::has_real_account` must agree.
 CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT
-RETURN nullif(substring(address, '[:/]([0-9]{12})[:/]'), '000000000000');
+RETURN nullif(nullif(substring(address, '[:/]([0-9]{12})[:/]'), '000000000000'), '123456789012');
 COMMENT ON FUNCTION outbox.target_account IS 'The AWS account in a queue''s URL or in an ARN. NULL for an emulator''s target.';
 
 CREATE OR REPLACE FUNCTION outbox.is_same_target(one text, other text) RETURNS boolean
@@ -3229,70 +3306,81 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.is_same_target IS 'Whether two URLs or ARNs name the same queue, topic or bus. A URL without a region matches any region.';
 
--- Every poll calls it, so the first query leaves out the destinations that need nothing. It waits for a lock only to set the first
--- target, so that only one of two relays can. A later poll repeats any other change that it skips.
-CREATE OR REPLACE FUNCTION outbox.keep_targets(names text[], targets text[]) RETURNS TABLE (destination text, target text, kept_target text)
+CREATE OR REPLACE FUNCTION outbox.refuses_target(kept_target text, reaches_aws boolean, target text, is_emulated boolean) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN kept_target IS NOT NULL
+   AND ((reaches_aws AND is_emulated IS TRUE) OR (kept_target <> target AND NOT outbox.is_same_target(kept_target, target)));
+COMMENT ON FUNCTION outbox.refuses_target IS 'Whether a destination in that state refuses a relay with this target and endpoint.';
+
+-- A poll only reads the destinations' rows. The relay calls this function if one of them isn't as this would leave it
+-- (shared/outbox-store/src/relay/poll.rs). A relay of 0.12.0 calls it at every poll, with the first two arguments.
+--
+-- While a destination has a refusal on record, each relay that may serve it promises its next poll, in served_until. A refused relay
+-- sets lacks_relay if no such promise stands. So the end of a rolling deploy shows, and a stray relay beside a working one raises no alarm.
+--
+-- It waits for a lock only to set the first target, so that only one of two relays can. A later poll repeats any other change that it skips.
+CREATE OR REPLACE FUNCTION outbox.keep_targets(
+    names text[], targets text[], are_emulated boolean[] DEFAULT NULL, relay text DEFAULT NULL, age_ms bigint DEFAULT NULL,
+    gap_ms bigint DEFAULT 60000
+) RETURNS TABLE (destination text, target text, kept_target text, is_emulated boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    -- The stamp of outbox.identity_history. That view also reads outbox.run, and a lock on that table must not stop the relay.
-    live_stamp CONSTANT text := (SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), oid, 'outbox.place'::regclass::oid)
-                                 FROM pg_catalog.pg_database WHERE datname = current_database());
-    given      record;
-    state      record;
-    is_same    boolean;
-    is_refused boolean;
+    gap    CONSTANT interval := gap_ms * interval '1 ms';
+    given  record;
+    before record;
+    after  record;
+    due_at timestamptz;
 BEGIN
-    FOR given IN
-        SELECT g.name, g.target, d.target AS recorded_target,
-               d.kept_target IS NULL AND outbox.target_account(g.target) IS NOT NULL AS is_first
-        FROM unnest(names, targets) AS g (name, target)
-        LEFT JOIN outbox.destination AS d ON d.name = g.name
-        WHERE CASE WHEN d.kept_target IS NULL THEN outbox.target_account(g.target) IS NOT NULL
-                   ELSE d.kept_target <> g.target OR d.lacks_relay
-                        OR d.kept_stamp IS DISTINCT FROM live_stamp END
-           OR d.target <> g.target
-        ORDER BY g.name COLLATE "C" -- Every statement locks destinations in this order.
-    LOOP
-        IF given.is_first THEN
-            INSERT INTO outbox.destination AS d (name, kept_target, kept_stamp) VALUES (given.name, given.target, live_stamp)
-            ON CONFLICT (name) DO UPDATE SET kept_target = given.target, kept_stamp = live_stamp WHERE d.kept_target IS NULL;
+    PERFORM outbox.pause_if_merged();
+
+    -- Every statement locks destinations in this order.
+    FOR given IN SELECT * FROM unnest(names, targets, are_emulated) AS g (name, target, is_emulated) ORDER BY g.name COLLATE "C" LOOP
+        SELECT d.xmin AS version, d.* INTO before FROM outbox.destination AS d WHERE d.name = given.name;
+        IF before.kept_target IS NULL THEN
+            CONTINUE WHEN outbox.target_account(given.target) IS NULL;
+            INSERT INTO outbox.destination AS d (name, kept_target, reaches_aws) VALUES (given.name, given.target, given.is_emulated IS FALSE)
+            ON CONFLICT (name) DO UPDATE SET kept_target = excluded.kept_target, reaches_aws = excluded.reaches_aws WHERE d.kept_target IS NULL;
+            SELECT d.xmin AS version, d.* INTO before FROM outbox.destination AS d WHERE d.name = given.name;
         END IF;
+        after := before;
 
-        SELECT d.kept_target, d.kept_stamp IS NOT DISTINCT FROM live_stamp AS is_confirmed, d.lacks_relay,
-               CASE WHEN d.refused_target = given.target THEN now() - d.refused_at END AS refused_for
-        INTO state FROM outbox.destination AS d WHERE d.name = given.name;
-        is_same := outbox.is_same_target(state.kept_target, given.target);
-        is_refused := NOT is_same
-            AND NOT (state.is_confirmed AND outbox.target_account(state.kept_target) IS NOT DISTINCT FROM outbox.target_account(given.target));
-        IF is_refused THEN
-            RETURN QUERY SELECT given.name, given.target, state.kept_target;
-        ELSIF NOT outbox.is_same_target(given.recorded_target, given.target) THEN
-            -- At most once a minute, or two relays that differ would write at every poll.
-            UPDATE outbox.destination AS d SET target = given.target, target_seen_at = now()
-            WHERE d.name = (
-                SELECT l.name FROM outbox.destination AS l
-                WHERE l.name = given.name AND (l.target_seen_at > now() - interval '1 minute') IS NOT TRUE
-                FOR NO KEY UPDATE SKIP LOCKED
-            );
-        END IF;
-        CONTINUE WHEN state.kept_target IS NULL; -- An emulator's target is never kept.
-
-        CONTINUE WHEN CASE WHEN is_refused THEN state.refused_for < interval '1 minute' ELSE is_same AND state.is_confirmed AND NOT state.lacks_relay END;
-        PERFORM FROM outbox.destination AS d WHERE d.name = given.name AND d.kept_target = state.kept_target FOR NO KEY UPDATE SKIP LOCKED;
-        CONTINUE WHEN NOT FOUND;
-
-        IF is_refused THEN
-            -- A relay that keeps being refused doesn't undo what a working relay has shown since its first refusal.
-            UPDATE outbox.destination AS d
-            SET refused_target = given.target, refused_at = now(),
-                lacks_relay = d.lacks_relay OR (state.refused_for < interval '10 minutes') IS NOT TRUE
-            WHERE d.name = given.name;
+        IF outbox.refuses_target(before.kept_target, before.reaches_aws, given.target, given.is_emulated) THEN
+            RETURN QUERY SELECT given.name, given.target, before.kept_target,
+                                outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
+            after.lacks_relay := (before.served_until > now()) IS NOT TRUE;
+            -- The record stays with one relay, so that two don't take turns in it. Another takes it over if that relay has been silent
+            -- since the other's start, or for three minutes.
+            IF before.refused_target IS NULL
+               OR before.refused_at < now() - least(age_ms * interval '1 ms', interval '3 minutes')
+               OR before.refused_by IS NOT DISTINCT FROM relay
+                  AND (before.refused_target <> given.target OR before.refused_at < now() - interval '1 minute')
+            THEN
+                after.refused_target := given.target;
+                after.refused_by := relay;
+                after.refused_at := now();
+            END IF;
         ELSE
-            UPDATE outbox.destination AS d
-            SET kept_target = given.target, kept_stamp = live_stamp, lacks_relay = false, refused_target = nullif(d.refused_target, given.target)
-            WHERE d.name = given.name;
+            after.reaches_aws := before.reaches_aws OR given.is_emulated IS FALSE;
+            after.lacks_relay := false;
+            IF before.refused_target IS NOT NULL THEN
+                -- A refused relay of the same function or host is most likely this one's successor, so no later run is promised.
+                due_at := now() + CASE WHEN split_part(before.refused_by, '/', 1) = split_part(relay, '/', 1) THEN '0' ELSE gap END;
+                IF (before.served_until > due_at + interval '10 seconds') IS NOT TRUE THEN
+                    after.served_until := due_at + interval '15 seconds';
+                END IF;
+                IF before.refused_by = relay OR before.refused_at < now() - gap - interval '10 minutes' THEN
+                    after.refused_target := NULL;
+                END IF;
+            END IF;
         END IF;
+
+        CONTINUE WHEN to_jsonb(after) = to_jsonb(before);
+        UPDATE outbox.destination AS d
+        SET reaches_aws = after.reaches_aws, lacks_relay = after.lacks_relay, served_until = after.served_until,
+            refused_target = after.refused_target, refused_by = after.refused_by, refused_at = after.refused_at
+        WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name AND l.xmin = before.version
+                        FOR NO KEY UPDATE SKIP LOCKED);
     END LOOP;
 END
 $function$;
@@ -4589,10 +4677,14 @@ GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;
 
--- A relay changes a destination's kept target only by the rules of keep_targets. Operators accept any other.
-REVOKE EXECUTE ON FUNCTION outbox.keep_targets, outbox.target_account, outbox.is_same_target FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION outbox.keep_targets TO outbox_relay;
-GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_admin;
+-- A relay sets a destination's first target, through keep_targets. Operators accept any other.
+REVOKE EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target TO outbox_relay;
+GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_relay, outbox_admin;
+
+-- A relay's poll notices rows that were restored into the outbox.
+REVOKE EXECUTE ON FUNCTION outbox.pause_copy, outbox.pause_if_merged, outbox.note_identity FROM PUBLIC;
+GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
 
 -- An erasure also removes traces outside the payload, and waits for the purge's uploads.
 REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;

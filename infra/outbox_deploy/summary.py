@@ -1,8 +1,10 @@
 """Prints the plan."""
 
+import shlex
+
 from . import changes, keep_code, outdated, price
 from .common import split
-from .destinations import GRANTS, target_arns
+from .destinations import GRANTS, read_destinations, target_arns
 from .plan import PLACE, Plan
 from .template import migration_parameters
 from .terminal import section
@@ -28,7 +30,7 @@ def show_findings(plan: Plan) -> None:
 def stack_steps(plan: Plan) -> list[str]:
     name = plan.stack.name
     if plan.stack.is_live:
-        lines = [update_title(plan), *parameter_changes(plan), *warnings(plan)]
+        lines = [update_title(plan), *parameter_changes(plan), *new_targets(plan), *warnings(plan)]
     elif plan.stack.found:
         lines = [f"Finish the stack {name}, which an earlier run has created, with {plan.release}"]
     else:
@@ -47,11 +49,11 @@ def update_title(plan: Plan) -> str:
 
 def parameter_changes(plan: Plan) -> list[str]:
     before, after, from_file = plan.deployed, plan.wanted, outdated.differences(plan)
-    old_targets, new_targets = (set(target_arns(values["Destinations"], plan.aws.region).values()) for values in (before, after))
+    old_arns, new_arns = (set(target_arns(values["Destinations"], plan.aws.region).values()) for values in (before, after))
     lines = []
     for name, value in after.items():
         # The destinations' own lines already show these targets.
-        follows_targets = name in GRANTS.values() and set(split(before[name])) ^ set(split(value)) <= old_targets ^ new_targets
+        follows_targets = name in GRANTS.values() and set(split(before[name])) ^ set(split(value)) <= old_arns ^ new_arns
         if value == before[name] or (follows_targets and plan["Destinations"]):
             continue
         of_file = changes.of_parameter(name, before[name], plan.from_file[name]) if name in from_file else []
@@ -68,6 +70,22 @@ def parameter_changes(plan: Plan) -> list[str]:
     if stack.role not in (None, stack.found.get("RoleARN")):
         lines.append(f"Let CloudFormation use the role {stack.role}")
     return lines
+
+
+def new_targets(plan: Plan) -> list[str]:
+    """A deploy accepts no target, because it may be on a copy of another stack's database."""
+    if not (plan.deployed["Destinations"] and plan["Destinations"]):
+        return []
+    old_arns, new_arns = (target_arns(values["Destinations"], plan.aws.region) for values in (plan.deployed, plan.wanted))
+    entries = read_destinations(plan["Destinations"])
+    aws = "".join(f"AWS_{name}={shlex.quote(value)} " for name, value in (("PROFILE", plan.aws.profile), ("REGION", plan.aws.region)) if value)
+    resume = ["outbox", "--via", f"{plan.prefix}-admin", "resume", *(["--all-sources"] if plan["Sources"] else [])]
+    return [
+        f"{name} will REFUSE the relay unless you accept its new target, best before this deploy: {aws}"
+        + shlex.join([*resume, name, "--target", entries[name]["target"].strip(), "--reason", "new target"])
+        for name, arn in new_arns.items()
+        if old_arns.get(name, arn) != arn
+    ]
 
 
 def warnings(plan: Plan) -> list[str]:

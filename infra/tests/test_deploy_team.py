@@ -277,6 +277,7 @@ class Plans(Team):
             "REMOVE the destination old",
             f"Change the destination orders: send to {INVOICES} instead of {QUEUE}, set fair to true",
             f"Add the destination new: send to {INVOICES}",
+            f"outbox --via outbox-admin resume orders --target {INVOICES} --reason 'new target'",
             "let web enqueue",
         ):
             self.assertIn(line, output)

@@ -1,5 +1,5 @@
 -- Upgrades the outbox from schema version 25 to 26. Run it as the owner of the schema, in a transaction or not.
--- Producers, relays and consumers keep running. It reads no message and no row of the inbox.
+-- Producers and relays wait for it for a moment, and consumers keep running. It reads no message and no row of the inbox.
 DO $migration$
 <<migration>>
 DECLARE
@@ -12,7 +12,7 @@ DECLARE
     old_functions   oid[];
     statement       text;
     has_tables      boolean;
-    locks_messages  boolean := false; -- True in a migration that changes their table, triggers or views.
+    locks_messages  boolean := true; -- True in a migration that changes their table, triggers or views.
 -- begin sql/upgrade/names.sql
     -- The names that the outbox uses, by the first version that has them. `make schema` writes this list.
     own_names CONSTANT jsonb := '[
@@ -76,9 +76,12 @@ DECLARE
         [25, "function", ["target_account"]],
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
-        [26, "function", ["do_note_failure", "give_up", "note_failure", "purge_failures"]],
+        [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.served_until", "identity.n_known"]],
+        [26, "function", ["do_note_failure", "give_up", "note_failure", "note_identity", "pause_copy"]],
+        [26, "function", ["pause_if_merged", "purge_failures", "refuses_target"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
-        [26, "table", ["failing", "inbox_failure"]]
+        [26, "table", ["failing", "inbox_failure"]],
+        [26, "trigger", ["identity.identity_inserted"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -350,6 +353,20 @@ END;
 -- ---------------------------------------------------------------------------------------------------------
 -- The changes
 
+ALTER TABLE outbox.destination
+    ADD COLUMN IF NOT EXISTS reaches_aws boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS refused_by text,
+    ADD COLUMN IF NOT EXISTS served_until timestamptz;
+ALTER TABLE outbox.identity ADD COLUMN IF NOT EXISTS n_known integer NOT NULL DEFAULT 1;
+COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have. It is never an emulator''s. Change it with `outbox resume -\-target`.';
+COMMENT ON COLUMN outbox.destination.kept_stamp IS 'Unused. Programs of 0.12.0 write it.';
+COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of a relay that was refused lately.';
+COMMENT ON COLUMN outbox.destination.refused_at IS 'When that relay was last refused, to within a minute.';
+COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether a relay was refused while no other was serving the destination.';
+COMMENT ON COLUMN outbox.destination.reaches_aws IS 'Whether a relay has had kept_target with an endpoint of AWS. A relay at an emulator is then refused.';
+COMMENT ON COLUMN outbox.destination.refused_by IS 'The name of the refused relay.';
+COMMENT ON COLUMN outbox.destination.served_until IS 'By when a relay with kept_target will poll again. It is renewed only while refused_target is set.';
+COMMENT ON COLUMN outbox.identity.n_known IS 'How many rows this table had when it was last checked. A further one pauses the outbox.';
+
 -- begin sql/schema/guard.sql installed_version
 CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 26;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
@@ -598,6 +615,203 @@ RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_purge_inbox() END;
 COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, random part of the inbox, and returns their number. It also deletes records of failures that are over. Call it once per 100 messages, in a READ COMMITTED transaction of its own.';
 -- end sql/schema/receive.sql
 
+-- begin sql/schema/copies.sql
+-- An outbox that may hold another one's messages is paused, until an operator has looked at them.
+--
+--   A clone under another source name   outbox.record_identity pauses it. No inbox would drop its messages as duplicates.
+--   Rows restored into a used outbox    They bring a second row of outbox.identity. The destinations may have kept their own targets.
+--
+-- The trigger notices that row before any restored message can be claimed. A restore may turn triggers off, so each poll checks too.
+
+-- It writes no audit row, because a restore that is still running would reset the audit's ids to below that row's.
+CREATE OR REPLACE FUNCTION outbox.pause_copy(reason text) RETURNS void
+LANGUAGE sql
+AS $function$
+    -- It replaces a pause that was copied too, because the end of that one must not send these messages.
+    INSERT INTO outbox.destination (name, paused_at, paused_by, pause_reason) VALUES ('*', now(), 'outbox', reason)
+    ON CONFLICT (name) DO UPDATE SET paused_at = excluded.paused_at, paused_by = excluded.paused_by, pause_reason = excluded.pause_reason;
+$function$;
+COMMENT ON FUNCTION outbox.pause_copy IS 'Pauses all destinations of an outbox that may hold another one''s messages.';
+
+CREATE OR REPLACE FUNCTION outbox.pause_if_merged() RETURNS void
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    n_rows  bigint;
+    n_known integer;
+BEGIN
+    SELECT count(*), max(i.n_known) INTO n_rows, n_known FROM outbox.identity AS i;
+    IF (n_rows <> n_known) IS NOT TRUE THEN
+        RETURN;
+    END IF;
+
+    -- Of two sessions, only the first finds a row to change.
+    UPDATE outbox.identity AS i SET n_known = n_rows WHERE i.n_known <> n_rows;
+    -- A subscription brings the publisher's pauses, and would stop at a row of our own.
+    IF FOUND AND n_rows > n_known AND NOT EXISTS (SELECT FROM pg_catalog.pg_subscription_rel WHERE srrelid = 'outbox.identity'::regclass) THEN
+        PERFORM outbox.pause_copy('rows of another outbox were restored into this one. Discard its unsent messages, unless they are to go out from here');
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.pause_if_merged IS 'Pauses the outbox once if outbox.identity has gained a further row.';
+
+CREATE OR REPLACE FUNCTION outbox.note_identity() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    -- A tool that clones a schema must not pause the original. The clone's first poll makes the check.
+    IF TG_TABLE_SCHEMA = (parse_ident('outbox.message'))[1] THEN
+        PERFORM outbox.pause_if_merged();
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_identity IS 'Calls outbox.pause_if_merged for a new row of outbox.identity.';
+
+CREATE OR REPLACE TRIGGER identity_inserted AFTER INSERT ON outbox.identity FOR EACH ROW EXECUTE FUNCTION outbox.note_identity();
+ALTER TABLE outbox.identity ENABLE ALWAYS TRIGGER identity_inserted;
+-- end sql/schema/copies.sql
+
+-- begin sql/schema/identity.sql record_identity
+CREATE OR REPLACE FUNCTION outbox.record_identity(
+    old_id uuid, old_source bytea, id uuid, source bytea, server text, database_oid oid, schema_name bytea, table_oid oid,
+    created_ms bigint, names jsonb, unsure_ids uuid[], disowned text[], unsure text[]
+) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+#variable_conflict use_variable
+DECLARE
+    recorded record;
+BEGIN
+    LOCK TABLE outbox.identity IN SHARE ROW EXCLUSIVE MODE;
+    SELECT i.id, i.source INTO recorded FROM outbox.identity AS i ORDER BY i.first_used_at LIMIT 1;
+    IF (recorded.id, recorded.source, 'outbox.identity'::regclass::oid) IS DISTINCT FROM (old_id, old_source, table_oid) THEN
+        RETURN false;
+    END IF;
+
+    IF old_id IS NULL THEN
+        INSERT INTO outbox.identity (id, source, server, database_oid, schema_name, table_oid, created_ms, names, unsure_ids)
+        VALUES (id, source, server, database_oid, schema_name, table_oid, created_ms, names, unsure_ids);
+    ELSE
+        UPDATE outbox.identity AS i
+        SET id = id, source = source, server = server, database_oid = database_oid, schema_name = schema_name, table_oid = table_oid,
+            server_since = DEFAULT, created_ms = created_ms, names = names, unsure_ids = unsure_ids
+        WHERE i.id = old_id;
+    END IF;
+
+    IF id <> old_id THEN
+        UPDATE outbox.replay AS r SET is_cancelled = true, ended_at = now() WHERE r.ended_at IS NULL;
+        -- A copy that keeps its name may be a restore. Each search for an unsent message has its own index.
+        IF coalesce(source, 'default') <> coalesce(old_source, 'default') AND (
+            EXISTS (SELECT FROM outbox.message AS m
+                    WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL)
+            OR EXISTS (SELECT FROM outbox.message AS m
+                       WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL)
+            OR EXISTS (SELECT FROM outbox.message AS m WHERE m.dead_at IS NOT NULL)
+        ) THEN
+            PERFORM outbox.pause_copy(format('a clone of %s, with its unsent messages. Discard them, unless they are to go out under the new name',
+                                             coalesce(encode(old_source, 'escape'), 'another outbox')));
+        END IF;
+    END IF;
+    IF disowned <> '{}' THEN
+        DELETE FROM outbox.place AS p WHERE p.address = ANY (disowned) AND p.address <> ALL (unsure);
+        UPDATE outbox.place AS p SET is_own = false WHERE p.address = ANY (disowned);
+        -- A copy's destinations and purge history must not name the original's places either.
+        UPDATE outbox.destination AS d SET claim_check = NULL WHERE d.claim_check = ANY (disowned);
+        UPDATE outbox.run AS r SET report = r.report - 'archive' WHERE r.function = 'purge' AND r.report ->> 'archive' = ANY (disowned);
+    END IF;
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.record_identity IS 'Records a first use, a move, a new name or a copy. Returns false if the identity has changed since the caller read it.';
+-- end sql/schema/identity.sql
+
+-- Rows that were restored earlier pause nothing.
+UPDATE outbox.identity SET n_known = (SELECT count(*) FROM outbox.identity) WHERE (SELECT count(*) FROM outbox.identity) > 1;
+
+DROP FUNCTION IF EXISTS outbox.keep_targets(text[], text[]);
+-- begin sql/schema/targets.sql target_account refuses_target keep_targets
+CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
+LANGUAGE sql IMMUTABLE STRICT
+RETURN nullif(nullif(substring(address, '[:/]([0-9]{12})[:/]'), '000000000000'), '123456789012');
+COMMENT ON FUNCTION outbox.target_account IS 'The AWS account in a queue''s URL or in an ARN. NULL for an emulator''s target.';
+CREATE OR REPLACE FUNCTION outbox.refuses_target(kept_target text, reaches_aws boolean, target text, is_emulated boolean) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN kept_target IS NOT NULL
+   AND ((reaches_aws AND is_emulated IS TRUE) OR (kept_target <> target AND NOT outbox.is_same_target(kept_target, target)));
+COMMENT ON FUNCTION outbox.refuses_target IS 'Whether a destination in that state refuses a relay with this target and endpoint.';
+CREATE OR REPLACE FUNCTION outbox.keep_targets(
+    names text[], targets text[], are_emulated boolean[] DEFAULT NULL, relay text DEFAULT NULL, age_ms bigint DEFAULT NULL,
+    gap_ms bigint DEFAULT 60000
+) RETURNS TABLE (destination text, target text, kept_target text, is_emulated boolean)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    gap    CONSTANT interval := gap_ms * interval '1 ms';
+    given  record;
+    before record;
+    after  record;
+    due_at timestamptz;
+BEGIN
+    PERFORM outbox.pause_if_merged();
+
+    -- Every statement locks destinations in this order.
+    FOR given IN SELECT * FROM unnest(names, targets, are_emulated) AS g (name, target, is_emulated) ORDER BY g.name COLLATE "C" LOOP
+        SELECT d.xmin AS version, d.* INTO before FROM outbox.destination AS d WHERE d.name = given.name;
+        IF before.kept_target IS NULL THEN
+            CONTINUE WHEN outbox.target_account(given.target) IS NULL;
+            INSERT INTO outbox.destination AS d (name, kept_target, reaches_aws) VALUES (given.name, given.target, given.is_emulated IS FALSE)
+            ON CONFLICT (name) DO UPDATE SET kept_target = excluded.kept_target, reaches_aws = excluded.reaches_aws WHERE d.kept_target IS NULL;
+            SELECT d.xmin AS version, d.* INTO before FROM outbox.destination AS d WHERE d.name = given.name;
+        END IF;
+        after := before;
+
+        IF outbox.refuses_target(before.kept_target, before.reaches_aws, given.target, given.is_emulated) THEN
+            RETURN QUERY SELECT given.name, given.target, before.kept_target,
+                                outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
+            after.lacks_relay := (before.served_until > now()) IS NOT TRUE;
+            -- The record stays with one relay, so that two don't take turns in it. Another takes it over if that relay has been silent
+            -- since the other's start, or for three minutes.
+            IF before.refused_target IS NULL
+               OR before.refused_at < now() - least(age_ms * interval '1 ms', interval '3 minutes')
+               OR before.refused_by IS NOT DISTINCT FROM relay
+                  AND (before.refused_target <> given.target OR before.refused_at < now() - interval '1 minute')
+            THEN
+                after.refused_target := given.target;
+                after.refused_by := relay;
+                after.refused_at := now();
+            END IF;
+        ELSE
+            after.reaches_aws := before.reaches_aws OR given.is_emulated IS FALSE;
+            after.lacks_relay := false;
+            IF before.refused_target IS NOT NULL THEN
+                -- A refused relay of the same function or host is most likely this one's successor, so no later run is promised.
+                due_at := now() + CASE WHEN split_part(before.refused_by, '/', 1) = split_part(relay, '/', 1) THEN '0' ELSE gap END;
+                IF (before.served_until > due_at + interval '10 seconds') IS NOT TRUE THEN
+                    after.served_until := due_at + interval '15 seconds';
+                END IF;
+                IF before.refused_by = relay OR before.refused_at < now() - gap - interval '10 minutes' THEN
+                    after.refused_target := NULL;
+                END IF;
+            END IF;
+        END IF;
+
+        CONTINUE WHEN to_jsonb(after) = to_jsonb(before);
+        UPDATE outbox.destination AS d
+        SET reaches_aws = after.reaches_aws, lacks_relay = after.lacks_relay, served_until = after.served_until,
+            refused_target = after.refused_target, refused_by = after.refused_by, refused_at = after.refused_at
+        WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name AND l.xmin = before.version
+                        FOR NO KEY UPDATE SKIP LOCKED);
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.keep_targets IS 'Compares a relay''s targets with the kept ones, records the result, and returns the destinations that refuse the relay.';
+-- end sql/schema/targets.sql
+
+-- moto's account no longer counts as a real one.
+UPDATE outbox.destination SET kept_target = NULL, refused_target = NULL, lacks_relay = false
+WHERE kept_target IS NOT NULL AND outbox.target_account(kept_target) IS NULL;
+
 -- ---------------------------------------------------------------------------------------------------------
 -- Owners and rights
 
@@ -632,15 +846,19 @@ END LOOP;
 GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
 GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;
+GRANT EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target TO outbox_relay;
+GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
 
 -- A login may have grants of its own instead of a role. Producers could receive in version 8, but get nothing new.
 FOR statement IN
-    SELECT format('GRANT EXECUTE ON FUNCTION %s TO %s', added.routine, a.grantee::regrole)
-    FROM (VALUES ('receive_for', 'outbox.note_failure'::regproc), ('receive', 'outbox.note_failure'::regproc),
-                 ('discard_pending', 'outbox.give_up'::regproc)) AS added (sign, routine)
+    SELECT format('GRANT %s TO %s', added.privilege, a.grantee::regrole)
+    FROM (VALUES ('receive_for', 'EXECUTE ON FUNCTION outbox.note_failure'), ('receive', 'EXECUTE ON FUNCTION outbox.note_failure'),
+                 ('discard_pending', 'EXECUTE ON FUNCTION outbox.give_up'), ('move_bookmark', 'SELECT (n_known) ON outbox.identity'),
+                 ('move_bookmark', 'EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target')
+    ) AS added (sign, privilege)
     JOIN pg_catalog.pg_proc AS f ON (f.pronamespace, f.proname) = (outbox_schema, added.sign)
     CROSS JOIN aclexplode(f.proacl) AS a
-    WHERE a.grantee <> 0 AND a.grantee::regrole::text <> 'outbox_producer'
+    WHERE a.grantee NOT IN (0, f.proowner) AND a.grantee::regrole::text <> 'outbox_producer'
 LOOP
     EXECUTE statement;
 END LOOP;

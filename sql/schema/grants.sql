@@ -119,10 +119,14 @@ GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;
 
--- A relay changes a destination's kept target only by the rules of keep_targets. Operators accept any other.
-REVOKE EXECUTE ON FUNCTION outbox.keep_targets, outbox.target_account, outbox.is_same_target FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION outbox.keep_targets TO outbox_relay;
-GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_admin;
+-- A relay sets a destination's first target, through keep_targets. Operators accept any other.
+REVOKE EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target TO outbox_relay;
+GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_relay, outbox_admin;
+
+-- A relay's poll notices rows that were restored into the outbox.
+REVOKE EXECUTE ON FUNCTION outbox.pause_copy, outbox.pause_if_merged, outbox.note_identity FROM PUBLIC;
+GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
 
 -- An erasure also removes traces outside the payload, and waits for the purge's uploads.
 REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;

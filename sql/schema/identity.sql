@@ -16,6 +16,7 @@ CREATE TABLE IF NOT EXISTS outbox.identity (
     names         jsonb NOT NULL,
     unsure_ids    uuid[] NOT NULL,
     purge         jsonb,
+    n_known       integer NOT NULL DEFAULT 1,
     PRIMARY KEY (id)
 );
 COMMENT ON TABLE outbox.identity IS 'Whose outbox this is. It gets its row at the first use. Keep it in dumps and publications.';
@@ -31,6 +32,7 @@ COMMENT ON COLUMN outbox.identity.created_ms IS 'Its first sign of use, in milli
 COMMENT ON COLUMN outbox.identity.names IS 'Each source name that it has had, and since when.';
 COMMENT ON COLUMN outbox.identity.unsure_ids IS 'Earlier ids. Each is either its own or that of an outbox that it was copied from.';
 COMMENT ON COLUMN outbox.identity.purge IS 'The settings of the deployed purge. They name the id, so a copy does not follow them.';
+COMMENT ON COLUMN outbox.identity.n_known IS 'How many rows this table had when it was last checked. A further one pauses the outbox.';
 
 CREATE TABLE IF NOT EXISTS outbox.place (
     id      uuid NOT NULL DEFAULT gen_random_uuid(),
@@ -109,6 +111,17 @@ BEGIN
 
     IF id <> old_id THEN
         UPDATE outbox.replay AS r SET is_cancelled = true, ended_at = now() WHERE r.ended_at IS NULL;
+        -- A copy that keeps its name may be a restore. Each search for an unsent message has its own index.
+        IF coalesce(source, 'default') <> coalesce(old_source, 'default') AND (
+            EXISTS (SELECT FROM outbox.message AS m
+                    WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL)
+            OR EXISTS (SELECT FROM outbox.message AS m
+                       WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL)
+            OR EXISTS (SELECT FROM outbox.message AS m WHERE m.dead_at IS NOT NULL)
+        ) THEN
+            PERFORM outbox.pause_copy(format('a clone of %s, with its unsent messages. Discard them, unless they are to go out under the new name',
+                                             coalesce(encode(old_source, 'escape'), 'another outbox')));
+        END IF;
     END IF;
     IF disowned <> '{}' THEN
         DELETE FROM outbox.place AS p WHERE p.address = ANY (disowned) AND p.address <> ALL (unsure);

@@ -127,6 +127,9 @@ CREATE TABLE outbox.destination (
     refused_target    text,
     refused_at        timestamptz,
     lacks_relay       boolean NOT NULL DEFAULT false,
+    reaches_aws       boolean NOT NULL DEFAULT false,
+    refused_by        text,
+    served_until      timestamptz,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -150,11 +153,14 @@ COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a r
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
-COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume -\-target`.';
-COMMENT ON COLUMN outbox.destination.kept_stamp IS 'The running server, database and table in which kept_target was last used or accepted. A copy never matches it.';
-COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of the relay that was last refused.';
-COMMENT ON COLUMN outbox.destination.refused_at IS 'When a relay was last refused, to within a minute.';
-COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether only refused relays have run since the refusals began.';
+COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have. It is never an emulator''s. Change it with `outbox resume -\-target`.';
+COMMENT ON COLUMN outbox.destination.kept_stamp IS 'Unused. Programs of 0.12.0 write it.';
+COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of a relay that was refused lately.';
+COMMENT ON COLUMN outbox.destination.refused_at IS 'When that relay was last refused, to within a minute.';
+COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether a relay was refused while no other was serving the destination.';
+COMMENT ON COLUMN outbox.destination.reaches_aws IS 'Whether a relay has had kept_target with an endpoint of AWS. A relay at an emulator is then refused.';
+COMMENT ON COLUMN outbox.destination.refused_by IS 'The name of the refused relay.';
+COMMENT ON COLUMN outbox.destination.served_until IS 'By when a relay with kept_target will poll again. It is renewed only while refused_target is set.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,

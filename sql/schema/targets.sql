@@ -1,15 +1,13 @@
--- A destination keeps its target, so that another environment's relay can't take its messages.
+-- A destination keeps its first target, so that another environment's relay can't take its messages. A relay with any other is refused,
+-- until an operator accepts that one (shared/outbox-ops/src/pause/accept_target.sql).
 --
--- The first relay sets kept_target. A relay with another target replaces it only within the same account, and only in the database
--- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
--- accepts its target (shared/outbox-ops/src/pause/accept_target.sql).
---
--- The column `target` is what operators read: the target of the last relay that was not refused, which may be an emulator's. Each such
--- relay corrects it, so it never goes on naming the target of a relay that has stopped.
+-- An emulator's account is never kept. Once a relay has reached the target at AWS, a relay with an emulator's endpoint is refused too.
+-- The column `target` has no part in this. It is only shown to people.
 
+-- LocalStack has the first of these accounts, and moto the second. `Target::has_real_account` must agree.
 CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT
-RETURN nullif(substring(address, '[:/]([0-9]{12})[:/]'), '000000000000');
+RETURN nullif(nullif(substring(address, '[:/]([0-9]{12})[:/]'), '000000000000'), '123456789012');
 COMMENT ON FUNCTION outbox.target_account IS 'The AWS account in a queue''s URL or in an ARN. NULL for an emulator''s target.';
 
 CREATE OR REPLACE FUNCTION outbox.is_same_target(one text, other text) RETURNS boolean
@@ -27,70 +25,81 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.is_same_target IS 'Whether two URLs or ARNs name the same queue, topic or bus. A URL without a region matches any region.';
 
--- Every poll calls it, so the first query leaves out the destinations that need nothing. It waits for a lock only to set the first
--- target, so that only one of two relays can. A later poll repeats any other change that it skips.
-CREATE OR REPLACE FUNCTION outbox.keep_targets(names text[], targets text[]) RETURNS TABLE (destination text, target text, kept_target text)
+CREATE OR REPLACE FUNCTION outbox.refuses_target(kept_target text, reaches_aws boolean, target text, is_emulated boolean) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN kept_target IS NOT NULL
+   AND ((reaches_aws AND is_emulated IS TRUE) OR (kept_target <> target AND NOT outbox.is_same_target(kept_target, target)));
+COMMENT ON FUNCTION outbox.refuses_target IS 'Whether a destination in that state refuses a relay with this target and endpoint.';
+
+-- A poll only reads the destinations' rows. The relay calls this function if one of them isn't as this would leave it
+-- (shared/outbox-store/src/relay/poll.rs). A relay of 0.12.0 calls it at every poll, with the first two arguments.
+--
+-- While a destination has a refusal on record, each relay that may serve it promises its next poll, in served_until. A refused relay
+-- sets lacks_relay if no such promise stands. So the end of a rolling deploy shows, and a stray relay beside a working one raises no alarm.
+--
+-- It waits for a lock only to set the first target, so that only one of two relays can. A later poll repeats any other change that it skips.
+CREATE OR REPLACE FUNCTION outbox.keep_targets(
+    names text[], targets text[], are_emulated boolean[] DEFAULT NULL, relay text DEFAULT NULL, age_ms bigint DEFAULT NULL,
+    gap_ms bigint DEFAULT 60000
+) RETURNS TABLE (destination text, target text, kept_target text, is_emulated boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    -- The stamp of outbox.identity_history. That view also reads outbox.run, and a lock on that table must not stop the relay.
-    live_stamp CONSTANT text := (SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), oid, 'outbox.place'::regclass::oid)
-                                 FROM pg_catalog.pg_database WHERE datname = current_database());
-    given      record;
-    state      record;
-    is_same    boolean;
-    is_refused boolean;
+    gap    CONSTANT interval := gap_ms * interval '1 ms';
+    given  record;
+    before record;
+    after  record;
+    due_at timestamptz;
 BEGIN
-    FOR given IN
-        SELECT g.name, g.target, d.target AS recorded_target,
-               d.kept_target IS NULL AND outbox.target_account(g.target) IS NOT NULL AS is_first
-        FROM unnest(names, targets) AS g (name, target)
-        LEFT JOIN outbox.destination AS d ON d.name = g.name
-        WHERE CASE WHEN d.kept_target IS NULL THEN outbox.target_account(g.target) IS NOT NULL
-                   ELSE d.kept_target <> g.target OR d.lacks_relay
-                        OR d.kept_stamp IS DISTINCT FROM live_stamp END
-           OR d.target <> g.target
-        ORDER BY g.name COLLATE "C" -- Every statement locks destinations in this order.
-    LOOP
-        IF given.is_first THEN
-            INSERT INTO outbox.destination AS d (name, kept_target, kept_stamp) VALUES (given.name, given.target, live_stamp)
-            ON CONFLICT (name) DO UPDATE SET kept_target = given.target, kept_stamp = live_stamp WHERE d.kept_target IS NULL;
+    PERFORM outbox.pause_if_merged();
+
+    -- Every statement locks destinations in this order.
+    FOR given IN SELECT * FROM unnest(names, targets, are_emulated) AS g (name, target, is_emulated) ORDER BY g.name COLLATE "C" LOOP
+        SELECT d.xmin AS version, d.* INTO before FROM outbox.destination AS d WHERE d.name = given.name;
+        IF before.kept_target IS NULL THEN
+            CONTINUE WHEN outbox.target_account(given.target) IS NULL;
+            INSERT INTO outbox.destination AS d (name, kept_target, reaches_aws) VALUES (given.name, given.target, given.is_emulated IS FALSE)
+            ON CONFLICT (name) DO UPDATE SET kept_target = excluded.kept_target, reaches_aws = excluded.reaches_aws WHERE d.kept_target IS NULL;
+            SELECT d.xmin AS version, d.* INTO before FROM outbox.destination AS d WHERE d.name = given.name;
         END IF;
+        after := before;
 
-        SELECT d.kept_target, d.kept_stamp IS NOT DISTINCT FROM live_stamp AS is_confirmed, d.lacks_relay,
-               CASE WHEN d.refused_target = given.target THEN now() - d.refused_at END AS refused_for
-        INTO state FROM outbox.destination AS d WHERE d.name = given.name;
-        is_same := outbox.is_same_target(state.kept_target, given.target);
-        is_refused := NOT is_same
-            AND NOT (state.is_confirmed AND outbox.target_account(state.kept_target) IS NOT DISTINCT FROM outbox.target_account(given.target));
-        IF is_refused THEN
-            RETURN QUERY SELECT given.name, given.target, state.kept_target;
-        ELSIF NOT outbox.is_same_target(given.recorded_target, given.target) THEN
-            -- At most once a minute, or two relays that differ would write at every poll.
-            UPDATE outbox.destination AS d SET target = given.target, target_seen_at = now()
-            WHERE d.name = (
-                SELECT l.name FROM outbox.destination AS l
-                WHERE l.name = given.name AND (l.target_seen_at > now() - interval '1 minute') IS NOT TRUE
-                FOR NO KEY UPDATE SKIP LOCKED
-            );
-        END IF;
-        CONTINUE WHEN state.kept_target IS NULL; -- An emulator's target is never kept.
-
-        CONTINUE WHEN CASE WHEN is_refused THEN state.refused_for < interval '1 minute' ELSE is_same AND state.is_confirmed AND NOT state.lacks_relay END;
-        PERFORM FROM outbox.destination AS d WHERE d.name = given.name AND d.kept_target = state.kept_target FOR NO KEY UPDATE SKIP LOCKED;
-        CONTINUE WHEN NOT FOUND;
-
-        IF is_refused THEN
-            -- A relay that keeps being refused doesn't undo what a working relay has shown since its first refusal.
-            UPDATE outbox.destination AS d
-            SET refused_target = given.target, refused_at = now(),
-                lacks_relay = d.lacks_relay OR (state.refused_for < interval '10 minutes') IS NOT TRUE
-            WHERE d.name = given.name;
+        IF outbox.refuses_target(before.kept_target, before.reaches_aws, given.target, given.is_emulated) THEN
+            RETURN QUERY SELECT given.name, given.target, before.kept_target,
+                                outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
+            after.lacks_relay := (before.served_until > now()) IS NOT TRUE;
+            -- The record stays with one relay, so that two don't take turns in it. Another takes it over if that relay has been silent
+            -- since the other's start, or for three minutes.
+            IF before.refused_target IS NULL
+               OR before.refused_at < now() - least(age_ms * interval '1 ms', interval '3 minutes')
+               OR before.refused_by IS NOT DISTINCT FROM relay
+                  AND (before.refused_target <> given.target OR before.refused_at < now() - interval '1 minute')
+            THEN
+                after.refused_target := given.target;
+                after.refused_by := relay;
+                after.refused_at := now();
+            END IF;
         ELSE
-            UPDATE outbox.destination AS d
-            SET kept_target = given.target, kept_stamp = live_stamp, lacks_relay = false, refused_target = nullif(d.refused_target, given.target)
-            WHERE d.name = given.name;
+            after.reaches_aws := before.reaches_aws OR given.is_emulated IS FALSE;
+            after.lacks_relay := false;
+            IF before.refused_target IS NOT NULL THEN
+                -- A refused relay of the same function or host is most likely this one's successor, so no later run is promised.
+                due_at := now() + CASE WHEN split_part(before.refused_by, '/', 1) = split_part(relay, '/', 1) THEN '0' ELSE gap END;
+                IF (before.served_until > due_at + interval '10 seconds') IS NOT TRUE THEN
+                    after.served_until := due_at + interval '15 seconds';
+                END IF;
+                IF before.refused_by = relay OR before.refused_at < now() - gap - interval '10 minutes' THEN
+                    after.refused_target := NULL;
+                END IF;
+            END IF;
         END IF;
+
+        CONTINUE WHEN to_jsonb(after) = to_jsonb(before);
+        UPDATE outbox.destination AS d
+        SET reaches_aws = after.reaches_aws, lacks_relay = after.lacks_relay, served_until = after.served_until,
+            refused_target = after.refused_target, refused_by = after.refused_by, refused_at = after.refused_at
+        WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name AND l.xmin = before.version
+                        FOR NO KEY UPDATE SKIP LOCKED);
     END LOOP;
 END
 $function$;

@@ -58,3 +58,7 @@ CREATE TABLE IF NOT EXISTS outbox.inbox_failure (
 );
 -- obstacles.sql recognises the table by this comment.
 COMMENT ON TABLE outbox.inbox_failure IS 'Messages that a consumer has failed. Read the view failing, which leaves out those that were handled later.';
+ALTER TABLE outbox.destination
+    ADD COLUMN IF NOT EXISTS reaches_aws boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS refused_by text,
+    ADD COLUMN IF NOT EXISTS served_until timestamptz;
+ALTER TABLE outbox.identity ADD COLUMN IF NOT EXISTS n_known integer NOT NULL DEFAULT 1;

@@ -32,7 +32,7 @@ pub(crate) mod service;
 mod show;
 mod sources;
 mod tail;
-mod terminal;
+pub(crate) mod terminal;
 mod ui;
 mod usage;
 mod verify;

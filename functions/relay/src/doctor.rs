@@ -47,6 +47,10 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
             let mut backlog = examined.backlog;
             backlog.retain(|of| of.destination != PROBE_DESTINATION);
             findings.extend(Doctor::unknown_destinations(&backlog, destinations));
+            // The limits were read only if the login has all of a relay's rights.
+            if examined.allowed_bytes.is_some() {
+                findings.extend(Doctor::examine_kept_targets(store, destinations, aws).await);
+            }
             allowed_bytes = examined.allowed_bytes;
         }
         Err(VerbError::Store(error)) => {

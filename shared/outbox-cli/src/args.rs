@@ -406,11 +406,11 @@ pub(crate) struct ResumeArgs {
     /// Resume it in every source
     ///
     /// This also ends a pause that was made for one source alone. So it first lists who made each
-    /// pause and why, and asks for confirmation. With --target, it changes the sources that have
-    /// refused a relay for that destination.
+    /// pause and why, and asks for confirmation. With --target, it lists the sources that keep
+    /// another target for that destination.
     #[arg(long, conflicts_with_all = ["message_group", "mine"])]
     pub(crate) all_sources: bool,
-    /// With --all-sources, only list the pauses that would end; needs no --reason
+    /// With --all-sources, only list what would change; needs no --reason
     // clap ignores `requires` if the required option conflicts with one that is given.
     #[arg(long, requires = "all_sources", conflicts_with_all = ["message_group", "mine"])]
     pub(crate) dry_run: bool,

@@ -93,12 +93,13 @@ impl Targets {
     }
 }
 
-fn log(RefusedTarget { destination, target, kept_target }: &RefusedTarget) {
+fn log(RefusedTarget { destination, target, kept_target, is_emulated }: &RefusedTarget) {
     tracing::error!(
         messaging.destination.name = destination,
         error.r#type = "target_refused",
         outbox.target = target,
         outbox.kept_target = kept_target,
+        outbox.is_emulated = is_emulated,
         "destination keeps another target, so this relay sends nothing there; see outbox status"
     );
 }

@@ -1,7 +1,7 @@
 //! Doctor: checks that the database and the login suit an outbox.
 //!
 //! This file gathers the facts, and the modules below judge them without I/O. The exceptions are
-//! `payloads` and `plans`, which have their own queries, and `destinations` and `wake`, which call
+//! `kept_targets`, `payloads` and `plans`, which have their own queries, and `destinations` and `wake`, which call
 //! AWS, each behind the feature of that name.
 
 mod checkup;
@@ -11,6 +11,8 @@ mod delivery;
 mod destinations;
 mod doorbell;
 mod finding;
+#[cfg(feature = "destinations")]
+mod kept_targets;
 mod login;
 mod payloads;
 mod plans;
@@ -164,7 +166,7 @@ impl Doctor {
                             format!("{}; {}", trouble.text(), trouble.cure(schema)),
                         )
                     }));
-                    findings.extend(delivery::judge(&Box::pin(status::causes(store)).await));
+                    findings.extend(delivery::judge(&Box::pin(status::causes(store)).await, role));
                     doorbell = or_finding(store.doorbell_state().await, &mut findings)?;
                 }
                 if role == Login::Relay {

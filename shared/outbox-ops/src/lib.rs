@@ -121,7 +121,7 @@ pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
 pub use next_step::NextStep;
 pub use outbox_runtime::advice::{Failure, FailureKind, for_a_shell};
-pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};
+pub use pause::{Pause, Paused, Resume, Resumed, TargetChange, whose_pause};
 pub use protocol::{Effect, Request};
 #[cfg(feature = "receivers")]
 pub use receivers::{ReceiverAnswer, ReceiverCheck, WireAttribute, WireForm, WireMessage};

@@ -1,10 +1,13 @@
 //! Pause and resume: relays claim nothing for a paused destination.
 
-use outbox::Target;
+mod target;
+
 use outbox_runtime::advice::Command;
 use outbox_store::Store;
 use outbox_store::statement::sql;
 use serde::{Deserialize, Serialize};
+pub use target::TargetChange;
+pub(crate) use target::if_target_is_right;
 
 use crate::advice::ASK_BEFORE_RESUMING;
 use crate::destinations::{ALL_DESTINATIONS, knows_destination};
@@ -17,6 +20,9 @@ use crate::words::name_in_words;
 
 const NEEDS_YES: &str = "that pause is not yours, so ask its owner first. To end it anyway, pass \
     --yes, or \"yes\": true in an event";
+
+const TARGET_NEEDS_YES: &str = "to send them to the new target, pass --yes, or \"yes\": true in an \
+    event. In a copy of another database, discard them first";
 
 const NOT_COUNTED: &str = "could not count the claimed messages, which still go out; the pause has \
     settled once `status` shows 0 under claimed";
@@ -41,6 +47,7 @@ pub struct Pause {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "flags of the command line and the console")]
 pub struct Resume {
     /// Destination to resume; omit it to end the pause of all destinations
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,9 +59,9 @@ pub struct Resume {
     pub message_group: Option<String>,
     /// Accept this queue, topic or bus as the destination's target, and change nothing else
     ///
-    /// A destination refuses a relay whose target is in another account, or is new while the
-    /// database may be a copy. Its waiting messages go to the accepted target. A queue's URL works
-    /// too, and {source} stands for the source's name.
+    /// A destination keeps its first target, and refuses a relay with any other. Its unsent
+    /// messages go to the accepted target, so the command asks first if there are any. A queue's URL
+    /// works too, and {source} stands for the source's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "args", arg(long, value_name = "ARN", conflicts_with_all = ["message_group", "mine"]))]
     pub target: Option<String>,
@@ -65,7 +72,8 @@ pub struct Resume {
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(feature = "args", arg(long, conflicts_with = "message_group"))]
     pub mine: bool,
-    /// Don't ask for confirmation, so also end another operator's pause
+    /// Don't ask for confirmation, so also end another operator's pause, or send unsent messages to
+    /// a new target
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(feature = "args", arg(long))]
     pub yes: bool,
@@ -77,6 +85,10 @@ pub struct Resume {
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(feature = "args", arg(skip))]
     pub keep_pause: bool,
+    /// With a target, whether only to count the unsent messages.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub is_preview: bool,
     /// Reason to record in outbox.audit
     #[serde(default)]
     #[cfg_attr(
@@ -114,7 +126,7 @@ pub struct Paused {
 }
 
 /// What a resume did.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Resumed {
     /// False if there was nothing to resume, or if it has left a pause alone.
@@ -125,6 +137,9 @@ pub struct Resumed {
     /// The target that the destination kept before it accepted the new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_target: Option<String>,
+    /// The change of target, also if it still needs a yes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change: Option<TargetChange>,
     /// A warning, for example that another pause still applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -170,6 +185,9 @@ impl Resume {
             (_, ALL_DESTINATIONS) if self.target.is_some() => {
                 "a target needs its destination too, for example \"orders\"".to_owned()
             }
+            _ if self.is_preview && self.target.is_none() => {
+                "`is_preview` only applies to a `target`".to_owned()
+            }
             (Some(_), _) if self.mine => {
                 "`mine` only applies to a pause, not to a message group".to_owned()
             }
@@ -192,34 +210,35 @@ impl Resume {
         store.check_source().await?;
         // The resume clears who paused it and why, so they are read first.
         let before = pauses(store).await;
-        if let Some(target) = self.target_for(store.source_name())? {
-            store.check_version().await?;
-            let address = target.address();
-            let accept = sql!("pause/accept_target.sql", destination, address, actor, reason);
-            let former_target: Option<String> = store.guarded(accept).await?;
-            let (resumed, note) = (former_target.is_some(), self.still_paused(&before));
-            return Ok(Resumed { resumed, pause: None, former_target, note });
-        }
         let note = self.still_paused(&before);
+        if let Some(target) = self.target_for(store.source_name())? {
+            let change = self.accept(&target, store, actor).await?;
+            let accepted = change.as_ref().filter(|it| it.is_accepted);
+            let former_target = accepted.map(|it| it.kept_target.clone());
+            let resumed = accepted.is_some();
+            let needs_yes = change.is_some() && !resumed && !self.is_preview;
+            let note = if needs_yes { Some(TARGET_NEEDS_YES.to_owned()) } else { note };
+            return Ok(Resumed { resumed, pause: None, former_target, change, note });
+        }
         if let Some(group) = &self.message_group {
             store.check_version().await?;
             let resume = sql!("pause/resume_group.sql", destination, group, actor, reason);
             let resumed = store.guarded(resume).await?;
-            return Ok(Resumed { resumed, pause: None, former_target: None, note });
+            return Ok(Resumed { resumed, note, ..Resumed::default() });
         }
 
         let (which, since) = self.which_pause();
         if store.guarded(sql!("pause/resume.sql", destination, actor, reason, which, since)).await?
         {
             let pause = pause_of(destination, &before);
-            return Ok(Resumed { resumed: true, pause, former_target: None, note });
+            return Ok(Resumed { resumed: true, pause, note, ..Resumed::default() });
         }
         // Somebody may have paused since the first read. If this read fails, the reply must not say
         // that there was nothing to resume.
         let pause = pause_of(destination, &destination_states(&store.with_guards()).await?.pauses);
         let needs_yes = pause.is_some() && which == "own";
         let note = if needs_yes { Some(NEEDS_YES.to_owned()) } else { note };
-        Ok(Resumed { resumed: false, pause, former_target: None, note })
+        Ok(Resumed { resumed: false, pause, note, ..Resumed::default() })
     }
 
     /// The pause that may end, as `resume.sql` takes it. Of several options, the one that ends the
@@ -232,27 +251,6 @@ impl Resume {
             None if self.yes => ("any", None),
             None => ("own", None),
         }
-    }
-
-    /// The target to accept, if there is one.
-    fn target_for(&self, source: Option<&str>) -> Result<Option<Target>, VerbError> {
-        let Some(given) = &self.target else { return Ok(None) };
-        if source.is_none() && given.contains("{source}") {
-            return Err(VerbError::Usage(
-                "the target has {source}, but no source is chosen".to_owned(),
-            ));
-        }
-        let target = Target::parse(&given.replace("{source}", source.unwrap_or_default()));
-        let target = target.map_err(|error| VerbError::Usage(error.to_string()))?;
-        // A target without an account counts as an emulator's, and would turn the check off.
-        let address = target.address();
-        let is_account =
-            |part: &str| part.len() == 12 && part.bytes().all(|it| it.is_ascii_digit());
-        let is_on_aws = given.starts_with("arn:") || address.contains(".amazonaws.");
-        if is_on_aws && !address.split([':', '/']).any(is_account) {
-            return Err(VerbError::Usage("the target's account must have 12 digits".to_owned()));
-        }
-        Ok(Some(target))
     }
 
     /// Lists the other pauses that still hold these messages back. Each needs a resume of its own.

@@ -185,15 +185,14 @@ async fn gather(
         _ => Some(store.query(sql!("status/schema_owner.sql")).await?),
     };
 
-    let last_run = last_runs.relay.as_ref();
+    let (last_run, limit) = (last_runs.relay.as_ref(), options.limit_seconds());
+    let mut unknown = verdict::unknown::find(&counted, last_run, is_relay_listening, limit);
+    // A refused relay's runs call the destination unknown. The refusal says whether another has it.
+    let refusals = Refusal::find(store).await?;
+    unknown.retain(|name| refusals.iter().all(|it| it.refused.destination != *name));
     Ok(Facts {
         waits: Wait::of(store, &stuck).await?,
-        unknown: verdict::unknown::find(
-            &counted,
-            last_run,
-            is_relay_listening,
-            options.limit_seconds(),
-        ),
+        unknown,
         unrecorded: counted.unrecorded,
         destinations: counted.destinations,
         first_dead: counted.first_dead,
@@ -201,7 +200,7 @@ async fn gather(
         targets,
         pauses: states.pauses,
         breakers: states.breakers,
-        refusals: Refusal::find(store).await?,
+        refusals,
         last_runs,
         database,
         owner,

@@ -1,10 +1,14 @@
 //! Checks at the start that this program can sign requests to AWS. Otherwise a relay would blame
 //! each destination in turn.
 
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
 use aws_config::SdkConfig;
 use aws_types::service_config::ServiceConfigKey;
 use outbox::{Destinations, Failure as SendFailure};
-use outbox_store::PROBE_DESTINATION;
+use outbox_store::{PROBE_DESTINATION, Poller};
+use url::Url;
 
 use crate::advice::Failure;
 use crate::connect::aws::{self, aws_config};
@@ -52,6 +56,34 @@ pub fn settings_digest(destinations: &Destinations, aws: &SdkConfig) -> String {
     destinations.digest(PROBE_DESTINATION, region.as_deref(), &|service| endpoint(aws, service))
 }
 
+/// What the polls of a relay with this name and these settings say about it.
+pub fn poller(
+    name: Option<&str>,
+    poll: Duration,
+    destinations: &Destinations,
+    aws: &SdkConfig,
+) -> Arc<Poller> {
+    let emulated = destinations
+        .iter()
+        .filter(|it| endpoint(aws, it.target.service()).is_some_and(|url| is_emulators(&url)))
+        .map(|it| it.name.clone())
+        .collect();
+    Arc::new(Poller {
+        name: name.map(str::to_owned),
+        since: Some(SystemTime::now()),
+        poll,
+        emulated,
+    })
+}
+
+/// Every way to AWS has TLS, such as a VPC endpoint or a private proxy. So has
+/// `localhost.localstack.cloud`.
+fn is_emulators(endpoint: &str) -> bool {
+    Url::parse(endpoint).is_ok_and(|url| {
+        url.scheme() == "http" || url.host_str().is_some_and(|host| host.contains("localhost"))
+    })
+}
+
 /// A service's endpoint from the environment or the profile, found as the SDK finds it.
 fn endpoint(aws: &SdkConfig, service: &str) -> Option<String> {
     let key = ServiceConfigKey::builder().service_id(service);
@@ -67,4 +99,25 @@ pub async fn own_fault(refusal: &SendFailure) -> Failure {
     let is_transient =
         ["credentials_failed", "credentials_timeout"].contains(&refusal.code.as_str());
     Failure { is_transient, ..sign_in(None).await.err().unwrap_or_else(refused) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_endpoint_without_tls_or_on_localhost_is_an_emulators() {
+        for (endpoint, expected) in [
+            ("http://127.0.0.1:4566", true),
+            ("HTTP://localstack:4566/", true),
+            ("https://localhost:4566", true),
+            ("https://sqs.eu-west-1.LOCALHOST.localstack.cloud", true),
+            ("https://vpce-1a2b-3c4d.sqs.eu-west-1.vpce.amazonaws.com", false),
+            ("https://sqs-fips.us-east-1.amazonaws.com", false),
+            ("https://sqs.eu-west-1.api.aws", false),
+            ("https://proxy.internal/localhost", false),
+        ] {
+            assert_eq!(is_emulators(endpoint), expected, "{endpoint}");
+        }
+    }
 }

@@ -12,10 +12,10 @@ use outbox::{Destination, Destinations, RunPolicy};
 use outbox_engine::{Error, FinishedRun, FullReport, ROWS_HIDDEN, Relay, RunProgress, RunReport};
 use outbox_publish::Publish;
 use outbox_runtime::advice::Failure;
-use outbox_runtime::aws_access::settings_digest;
+use outbox_runtime::aws_access::{poller, settings_digest};
 use outbox_runtime::settings::run_interval;
 use outbox_runtime::{Database, SdkConfig, describe};
-use outbox_store::{EndedRun, Function, NextWake, Observation, RefusedTarget, Store};
+use outbox_store::{EndedRun, Function, NextWake, Observation, Poller, RefusedTarget, Store};
 use tokio_util::sync::CancellationToken;
 
 use crate::connections::{Connections, Slot};
@@ -61,6 +61,7 @@ pub struct Visitor<P> {
     publisher: P,
     destinations: Destinations,
     settings_digest: String,
+    poller: Arc<Poller>,
     policy: RunPolicy,
     claimed_by: String,
     /// The one used last is at the end.
@@ -126,6 +127,7 @@ impl<P: Publish + Clone> Visitor<P> {
             retries_while_lingering: false,
             publisher,
             settings_digest: settings_digest(&destinations, aws),
+            poller: poller(Some(&claimed_by), policy.poll, &destinations, aws),
             destinations,
             policy,
             claimed_by,
@@ -170,6 +172,7 @@ impl<P: Publish + Clone> Visitor<P> {
 
         let store = slot.store.clone().with_run_interval(self.run_interval);
         let store = store.with_settings_digest(&self.settings_digest);
+        let store = store.with_poller(Arc::clone(&self.poller));
         store.record_runs_as_woken(options.is_unscheduled);
         let served = Box::pin(self.serve(outbox, &store, &options)).await;
         let mut visited = served.unwrap_or_else(|error| VisitReport {
@@ -219,7 +222,7 @@ impl<P: Publish + Clone> Visitor<P> {
     ) -> Result<VisitReport, outbox_store::Error> {
         let started = Instant::now();
         if !outbox.is_single() {
-            // An idle source confirms its targets too, or it would look like a copy after a restart.
+            // An idle source checks its targets too, so that a refusal shows before messages wait.
             // If they are invalid, the first turn reports that.
             let own = self.destinations.for_source(outbox.name()).unwrap_or_default();
             if self.query(options, store.clone().for_destinations(&own).is_idle_source()).await? {

@@ -74,7 +74,7 @@ pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};
 pub use relay::plans::Plan;
 pub use relay::run::{EndedRun, Function, LastRun, LastRuns};
-pub use relay::targets::{PROBE_DESTINATION, RefusedTarget};
+pub use relay::targets::{PROBE_DESTINATION, Poller, RefusedTarget};
 pub use relay::unfinished::Outlook;
 pub use relay::wake::NextWake;
 pub use schema::admission::Admission;

@@ -14,14 +14,9 @@ pub(crate) mod groups;
 pub(crate) mod mark;
 pub(crate) mod not_sent;
 pub(crate) mod plans;
+pub(crate) mod poll;
 pub(crate) mod run;
 pub(crate) mod targets;
 pub(crate) mod unfinished;
 pub(crate) mod unordered;
 pub(crate) mod wake;
-
-use crate::statement::{Statement, sql};
-
-/// Goes with each poll, in the same round trip. Without it, an idle relay would stay on a database
-/// that has become read-only.
-const NEEDS_WRITER: Statement<'_> = sql!("relay/needs_writer.sql");

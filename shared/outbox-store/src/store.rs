@@ -13,7 +13,7 @@ use crate::connection::settings::{BEGIN_GUARDED, BEGIN_TIMED};
 use crate::error::Error;
 use crate::identity::observation::{ListedSource, Observation};
 use crate::relay::doorbell_config::Doorbell;
-use crate::relay::targets::OwnTargets;
+use crate::relay::targets::{OwnTargets, Poller};
 use crate::schema::name::Schema;
 use crate::statement::sql;
 
@@ -51,6 +51,8 @@ pub struct Store {
     pub(crate) unordered: Arc<BTreeSet<String>>,
     /// See [`Store::for_destinations`].
     pub(crate) own_targets: Arc<OwnTargets>,
+    /// See [`Store::with_poller`].
+    pub(crate) poller: Arc<Poller>,
     /// See [`Store::cancelling_with`].
     pub(crate) canceller: Option<Canceller>,
     /// See [`Store::with_doorbell`].
@@ -80,6 +82,7 @@ impl Store {
             adopted: Arc::default(),
             unordered: Arc::default(),
             own_targets: Arc::default(),
+            poller: Arc::default(),
             canceller: None,
             doorbell: None,
             is_doorbell_wanted: true,

@@ -128,6 +128,29 @@ impl Target {
         }
     }
 
+    /// The AWS account in its address, if that has 12 digits.
+    pub fn account(&self) -> Option<&str> {
+        let is_account =
+            |part: &&str| part.len() == 12 && part.bytes().all(|it| it.is_ascii_digit());
+        let (before_name, _) = self.address().rsplit_once([':', '/'])?;
+        before_name.split([':', '/']).find(is_account)
+    }
+
+    /// Whether it has an account, and that is not an emulator's. `outbox.target_account` must agree.
+    pub fn has_real_account(&self) -> bool {
+        self.account().is_some_and(|it| !["000000000000", "123456789012"].contains(&it))
+    }
+
+    /// Its service's id in AWS's SDKs, by which they look up an endpoint.
+    pub fn service(&self) -> &'static str {
+        match self {
+            Self::Queue { .. } => "SQS",
+            Self::Topic { .. } => "SNS",
+            Self::ClassicBus(_) => "EventBridge",
+            Self::CustomBus(_) => "EventBridgeV2",
+        }
+    }
+
     /// Whether the target keeps each group in order and drops duplicates. A Custom Event Bus does,
     /// and so does a queue or topic whose name ends in `.fifo`.
     pub fn is_fifo(&self) -> bool {

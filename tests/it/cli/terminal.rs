@@ -17,7 +17,7 @@ def read(terminal):
 sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:], read)))";
 
 /// Runs the command on a pseudo-terminal, and confirms its question after a second.
-pub(super) fn on_a_terminal(command: &Command) -> Command {
+pub(crate) fn on_a_terminal(command: &Command) -> Command {
     let command = command.as_std();
     let mut python = Command::new("python3");
     python.args(["-c", SLOW_OPERATOR]);

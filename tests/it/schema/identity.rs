@@ -5,6 +5,7 @@
 
 mod copies;
 mod duplicate_sources;
+mod paused_copies;
 mod s3_locations;
 
 use outbox_tests::endpoint::Endpoint;

@@ -128,6 +128,11 @@ impl Examiner {
         if examined.role == Login::Relay {
             let known = &context.settings.relay.destinations;
             findings.extend(Doctor::unknown_destinations(&examined.backlog, known));
+            // The limits were read only if the login has all of a relay's rights.
+            if examined.allowed_bytes.is_some() {
+                let aws = Box::pin(aws_config()).await;
+                findings.extend(Doctor::examine_kept_targets(store, known, &aws).await);
+            }
             findings
                 .extend(self.inspect_destinations(context, examined.allowed_bytes.as_ref()).await);
         }

@@ -175,10 +175,18 @@ impl Printed {
 
     /// A mistake in the list of sources looks the same, so the operator must see every such change.
     fn new_name(&self) -> Option<String> {
-        let Renamed { from, to } = self.renamed.as_ref()?;
-        Some(match from {
-            Some(from) => format!("renamed: the outbox of {} now belongs to {to}", plain(from)),
-            None => format!("renamed: an outbox without a source now belongs to {to}"),
+        let Renamed { from, to, is_clone } = self.renamed.as_ref()?;
+        let outbox = match from {
+            Some(from) => format!("the outbox of {}", plain(from)),
+            None => "an outbox without a source".to_owned(),
+        };
+        Some(if *is_clone {
+            format!(
+                "cloned: a copy of {outbox} now belongs to {to}, and is paused if it has unsent \
+                 messages"
+            )
+        } else {
+            format!("renamed: {outbox} now belongs to {to}")
         })
     }
 

@@ -1,6 +1,7 @@
 //! `outbox pause` and `outbox resume`
 
 mod resume_all;
+mod target;
 
 use std::collections::BTreeMap;
 
@@ -104,6 +105,9 @@ pub(crate) async fn resume(
     if !args.dry_run {
         resume.check().map_err(|error| Failure::usage(error.to_string()))?;
     }
+    if resume.target.is_some() {
+        return Box::pin(target::accept(&what, &args, via, output)).await;
+    }
     if args.all_sources {
         return Box::pin(resume_all::run(&what, &args, via, output)).await;
     }
@@ -126,10 +130,6 @@ pub(crate) async fn resume(
     }
 
     let text = match &reply.pause {
-        _ if resume.target.is_some() => match &reply.former_target {
-            Some(former) => format!("accepted the target of {what}, in place of {}", plain(former)),
-            None => format!("{what}: nothing to accept, because it keeps that target or none"),
-        },
         Some(ended) if reply.resumed => {
             format!("resumed {what}\nthis ended the pause {}", whose(ended))
         }

@@ -54,7 +54,7 @@ async fn a_lingering_run_records_its_targets_within_its_first_seconds() {
 
 fn refusal_of_a() -> Vec<RefusedTarget> {
     let (target, kept_target) = ("staging".to_owned(), "production".to_owned());
-    vec![RefusedTarget { destination: "a".to_owned(), target, kept_target }]
+    vec![RefusedTarget { destination: "a".to_owned(), target, kept_target, is_emulated: false }]
 }
 
 #[tokio::test(start_paused = true)]

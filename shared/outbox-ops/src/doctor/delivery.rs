@@ -3,7 +3,9 @@
 //! The other checks use this machine's settings and credentials, which may work where the relay's
 //! don't.
 
-use super::Finding;
+use outbox_store::Login;
+
+use super::{Finding, subjects};
 use crate::meaning::is_lasting;
 use crate::next_step::NextStep;
 use crate::status::Status;
@@ -13,10 +15,10 @@ use crate::status::problem::{Problem, ProblemSeverity};
 const SUBJECT: &str = "delivery";
 
 /// A relay's login may not read the runs. Its doctor queries the targets instead.
-pub(super) fn judge(status: &Result<Status, outbox_store::Error>) -> Vec<Finding> {
+pub(super) fn judge(status: &Result<Status, outbox_store::Error>, role: Login) -> Vec<Finding> {
     match status {
         Ok(status) => {
-            status.problems.iter().filter_map(|problem| finding(problem, status)).collect()
+            status.problems.iter().filter_map(|problem| finding(problem, status, role)).collect()
         }
         Err(error) if error.is_forbidden() => Vec::new(),
         Err(error) => vec![Finding::note(SUBJECT, format!("not checked ({})", error.code()))],
@@ -24,13 +26,14 @@ pub(super) fn judge(status: &Result<Status, outbox_store::Error>) -> Vec<Finding
 }
 
 /// Doctor judges the setup, so only a lasting failure that holds messages up is a problem here.
-fn finding(problem: &Problem, status: &Status) -> Option<Finding> {
+fn finding(problem: &Problem, status: &Status, role: Login) -> Option<Finding> {
     let is_critical = problem.severity == Some(ProblemSeverity::Critical);
     let breaker =
         status.breakers.iter().find(|it| problem.destination.as_ref() == Some(&it.destination));
     let is_problem = match problem.kind()? {
         Code::Retrying => is_critical,
-        Code::TargetRefused => true,
+        // A relay's doctor checks its own settings, which may be about to replace the refused ones.
+        Code::TargetRefused => role != Login::Relay,
         Code::BreakerOpen => {
             is_critical && breaker.and_then(|it| it.error_code.as_deref()).is_some_and(is_lasting)
         }
@@ -45,9 +48,11 @@ fn finding(problem: &Problem, status: &Status) -> Option<Finding> {
     let Problem { title, text, next_step, .. } = problem;
     let next = NextStep { doctor: None, ..next_step.clone()? };
     let advice = format!("{}: {text}. What to do: {next}", title.as_deref()?);
+    let is_refusal = problem.kind() == Some(Code::TargetRefused);
+    let subject = if is_refusal { subjects::REFUSED_RELAY } else { SUBJECT };
     Some(if is_problem {
-        Finding::problem(SUBJECT, advice)
+        Finding::problem(subject, advice)
     } else {
-        Finding::note(SUBJECT, advice)
+        Finding::note(subject, advice)
     })
 }

@@ -9,6 +9,8 @@ pub mod subjects {
     pub const DATABASE: &str = "database";
     /// How producers have encoded their payloads.
     pub const PAYLOADS: &str = "payloads";
+    /// A destination has refused a relay, and no other serves it.
+    pub const REFUSED_RELAY: &str = "refused relay";
     /// The queue that wakes the relay.
     pub const WAKE_QUEUE: &str = "wake queue";
     /// The relay can't reach the queue of `outbox verify`.

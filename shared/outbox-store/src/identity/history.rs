@@ -68,6 +68,9 @@ pub struct Renamed {
     pub from: Option<String>,
     /// The source that it belongs to now.
     pub to: String,
+    /// Whether it is a clone, whose original may still have the former name.
+    #[serde(default)]
+    pub is_clone: bool,
 }
 
 /// What has happened to an outbox since its identity was recorded.

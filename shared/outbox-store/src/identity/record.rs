@@ -70,14 +70,15 @@ impl Store {
             return self.check_version().await.map(|()| None);
         }
 
-        let (before, _) = Box::pin(self.check()).await?;
+        let (before, change) = Box::pin(self.check()).await?;
         self.adopt().await?;
         let name = self.last_adopted().and_then(|(_, after)| after.source);
         // An outbox without an id is new, and its first name changes nothing.
         if before.id.is_none() || name == before.source {
             return Ok(None);
         }
-        Ok(name.map(|to| Renamed { from: before.source, to }))
+        let is_clone = change == Some(IdentityChange::Copy);
+        Ok(name.map(|to| Renamed { from: before.source, to, is_clone }))
     }
 
     /// When [`Store::adopt`] last succeeded, and the outbox as it left it.

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::statement::{Statement, sql};
 use crate::store::Store;
 
-pub(super) const STATE: Statement<'_> = sql!("bookmark_state.sql");
+const STATE: Statement<'_> = sql!("bookmark_state.sql");
 
 /// From this many wasted reads on, it is worth running `outbox.scans_are_slow`.
 const MAYBE_SLOW: i64 = 4_000;

@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering;
 use macro_rules_attribute::derive;
 use tokio_postgres::Row;
 
-use super::bookmark::{Bookmark, STATE};
-use super::targets::{PollWay, RefusedTarget};
+use super::bookmark::Bookmark;
+use super::poll::{BOOKMARK_STATE, PollWay, Polled};
+use super::targets::RefusedTarget;
 use super::unordered::CLAIMABLE_UNORDERED;
 use crate::error::Error;
 use crate::statement::{FromRow, FromRows, Statement, params, sql};
@@ -111,7 +112,8 @@ impl Store {
         // another relay has started.
         let scanner =
             self.assuming_no_bookmark(self.has_no_bookmark.swap(false, Ordering::Relaxed));
-        let ([rows, state], refused) = scanner.poll([DUE, STATE], PollWay::Prepared).await?;
+        let Polled { first: rows, checked: state, refused } =
+            scanner.poll(Some(DUE), &BOOKMARK_STATE, PollWay::Prepared).await?;
         self.note_row_security(&state);
         let bookmark = Bookmark::of(&state);
         self.has_no_bookmark.store(bookmark == Bookmark::Unneeded, Ordering::Relaxed);

@@ -2,22 +2,24 @@
 //! (`sql/schema/targets.sql`). Relays also record them, so that operators see idle destinations too.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use macro_rules_attribute::derive;
 use outbox::Destinations;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
 
-use super::NEEDS_WRITER;
+use super::poll::PollWay;
 use super::unordered::unordered_names;
 use crate::error::Error;
-use crate::statement::{FromRow, FromRows, Statement, param, sql};
+use crate::statement::{FromRow, milliseconds, param, sql};
 use crate::store::Store;
 
 /// The destination of `outbox verify`, as in `sql/schema/probe.sql`.
 pub const PROBE_DESTINATION: &str = "_outbox_verify";
 
-/// A relay's target that a destination refuses, because it keeps another.
+/// A relay's target that a destination refuses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct RefusedTarget {
@@ -27,6 +29,29 @@ pub struct RefusedTarget {
     pub target: String,
     /// The target that the destination keeps.
     pub kept_target: String,
+    /// Whether the target has an emulator's account, or is the kept one at an emulator's endpoint.
+    #[serde(default)]
+    pub is_emulated: bool,
+}
+
+impl RefusedTarget {
+    /// The relay's target, for a sentence.
+    pub fn target_in_words(&self) -> String {
+        format!("{}{}", self.target, if self.is_emulated { " at an emulator" } else { "" })
+    }
+}
+
+/// What a relay's polls say about it.
+#[derive(Debug, Default)]
+pub struct Poller {
+    /// The name that operators see.
+    pub name: Option<String>,
+    /// When it got its settings.
+    pub since: Option<SystemTime>,
+    /// The pause between the polls of a run.
+    pub poll: Duration,
+    /// The destinations that it sends to an emulator's endpoint.
+    pub emulated: BTreeSet<String>,
 }
 
 /// A relay's destinations and their targets, as the arrays that `keep_targets.sql` takes.
@@ -34,15 +59,7 @@ pub struct RefusedTarget {
 pub(crate) struct OwnTargets {
     names: Vec<String>,
     targets: Vec<String>,
-}
-
-/// How a poll runs.
-#[derive(Clone, Copy)]
-pub(super) enum PollWay {
-    /// On a connection that polls this outbox again and again.
-    Prepared,
-    /// With short time limits, for one of many outboxes on a connection.
-    Briefly,
+    have_real_account: Vec<bool>,
 }
 
 impl OwnTargets {
@@ -50,35 +67,58 @@ impl OwnTargets {
     /// has its own queue for probes, and they mean nothing to a consumer.
     pub(super) fn of(destinations: &Destinations) -> Self {
         let own = destinations.iter().filter_map(|it| destinations.get(&it.name));
-        let own = own.filter(|it| it.name != PROBE_DESTINATION);
-        let (names, targets) =
-            own.map(|it| (it.name.clone(), it.target.address().to_owned())).unzip();
-        Self { names, targets }
+        let (names, targets, have_real_account) = own
+            .filter(|it| it.name != PROBE_DESTINATION)
+            .map(|it| {
+                (it.name.clone(), it.target.address().to_owned(), it.target.has_real_account())
+            })
+            .collect();
+        Self { names, targets, have_real_account }
+    }
+
+    fn are_emulated(&self, poller: &Poller) -> Vec<bool> {
+        self.names.iter().map(|name| poller.emulated.contains(name)).collect()
+    }
+
+    pub(super) fn names(&self) -> &Vec<String> {
+        &self.names
+    }
+
+    /// Whether `outbox.keep_targets` would refuse and change nothing. `kept` is from `poll.sql`.
+    pub(super) fn are_settled(&self, poller: &Poller, kept: Vec<String>) -> bool {
+        let own = self.names.iter().zip(&self.targets).zip(&self.have_real_account);
+        let expected = own.filter(|(_, is_real)| **is_real).map(|((name, target), _)| {
+            let reaches_aws = if poller.emulated.contains(name) { 'f' } else { 't' };
+            format!("{name} {target} {reaches_aws} f")
+        });
+        expected.collect::<BTreeSet<_>>() == BTreeSet::from_iter(kept)
     }
 }
 
 impl Store {
-    /// Runs a relay's poll, in one round trip with the checks that every poll needs.
-    /// Returns the rows of `statements`, and the destinations that refuse the relay.
-    pub(super) async fn poll<const N: usize>(
-        &self,
-        statements: [Statement<'_>; N],
-        way: PollWay,
-    ) -> Result<([Vec<Row>; N], Vec<RefusedTarget>), Error> {
-        let OwnTargets { names, targets } = &*self.own_targets;
-        let keep_targets = sql!("keep_targets.sql", names, targets);
-        let mut all = vec![NEEDS_WRITER];
-        all.extend((!names.is_empty()).then_some(keep_targets));
-        let n_checks = all.len();
-        all.extend(statements);
+    /// The same store for that relay. Without this call, its polls have no name, and count every
+    /// endpoint as AWS's.
+    #[must_use]
+    pub fn with_poller(self, poller: Arc<Poller>) -> Self {
+        Self { poller, ..self }
+    }
 
-        let mut checks = match way {
-            PollWay::Prepared => self.polled(&all).await?,
-            PollWay::Briefly => self.guarded_briefly(&all).await?,
-        };
-        let rows = checks.split_off(n_checks);
-        let rows = rows.try_into().unwrap_or_else(|_| unreachable!("an answer for each statement"));
-        Ok((rows, checks.into_iter().flat_map(Vec::from_rows).collect()))
+    /// The destinations that would refuse this relay. It writes nothing.
+    pub async fn foresee_refusals(&self) -> Result<Vec<RefusedTarget>, Error> {
+        let OwnTargets { names, targets, .. } = &*self.own_targets;
+        let are_emulated = self.own_targets.are_emulated(&self.poller);
+        self.query(sql!("foresee_refusals.sql", names, targets, are_emulated)).await
+    }
+
+    /// Records this relay's targets or its refusals, and returns the rows of the refusals.
+    pub(super) async fn keep_targets(&self, way: PollWay) -> Result<Vec<Row>, Error> {
+        let OwnTargets { names, targets, .. } = &*self.own_targets;
+        let Poller { name, since, poll, .. } = &*self.poller;
+        let are_emulated = self.own_targets.are_emulated(&self.poller);
+        let age = since.and_then(|it| it.elapsed().ok()).map(milliseconds);
+        let gap = milliseconds(self.run_interval.unwrap_or_default().max(*poll));
+        let keep = sql!("keep_targets.sql", names, targets, are_emulated, name, age, gap);
+        Ok(self.run_poll(&[keep], way).await?.swap_remove(0))
     }
 
     /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also

@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio_postgres::Row;
 
 use super::bookmark::Bookmark;
-use super::targets::{PollWay, RefusedTarget};
+use super::poll::{PollWay, Polled, UNFINISHED};
+use super::targets::RefusedTarget;
 use crate::error::Error;
 use crate::statement::{milliseconds, sql};
 use crate::store::Store;
@@ -37,7 +38,8 @@ impl Store {
     /// Like [`Store::is_idle`], but it also recognises an outbox whose messages are all for later,
     /// and returns the destinations that refuse the relay.
     pub async fn outlook(&self) -> Result<(Outlook, Vec<RefusedTarget>), Error> {
-        let ([rows], refused) = self.poll([sql!("unfinished.sql")], PollWay::Prepared).await?;
+        let Polled { checked: rows, refused, .. } =
+            self.poll(None, &UNFINISHED, PollWay::Prepared).await?;
         self.note_row_security(&rows);
         Ok((Outlook::of(&rows), refused))
     }
@@ -47,8 +49,8 @@ impl Store {
     /// relay is not idle, because a run must report that.
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
-        match self.poll([sql!("unfinished.sql")], PollWay::Briefly).await {
-            Ok(([rows], refused)) => {
+        match self.poll(None, &UNFINISHED, PollWay::Briefly).await {
+            Ok(Polled { checked: rows, refused, .. }) => {
                 let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
                 self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);
                 self.note_row_security(&rows);

@@ -54,11 +54,11 @@ fn options(destination: &Destination, region: Option<&str>, endpoint: EndpointOf
         binary_headers,
         outbox_source: _,
     } = destination;
-    let (service, address, bus) = match target {
-        Target::Queue { url, .. } => ("SQS", queue_address(url, target.region().or(region)), None),
-        Target::Topic { arn, .. } => ("SNS", arn.clone(), None),
-        Target::ClassicBus(bus) => ("EventBridge", bus.arn.clone(), Some(bus)),
-        Target::CustomBus(bus) => ("EventBridgeV2", bus.arn.clone(), Some(bus)),
+    let service = target.service();
+    let (address, bus) = match target {
+        Target::Queue { url, .. } => (queue_address(url, target.region().or(region)), None),
+        Target::Topic { arn, .. } => (arn.clone(), None),
+        Target::ClassicBus(bus) | Target::CustomBus(bus) => (bus.arn.clone(), Some(bus)),
     };
     let endpoint_of = |service| Some(endpoint(service)?.trim_end_matches('/').to_owned());
     let cloud_events_source = match envelope {

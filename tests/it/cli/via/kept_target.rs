@@ -22,9 +22,9 @@ async fn a_new_target_is_accepted_in_the_operators_name_and_a_pause_stays() {
     for text in [&format!("in place of {OLD}"), "still paused: orders, by dana"] {
         assert!(ended.stdout.contains(text), "{}", ended.output);
     }
+    assert_eq!(via(&lambda, &accept).await.code, Some(1));
     assert_eq!([refusals(&db, OLD).await, refusals(&db, NEW).await], [1, 0]);
     assert_eq!(db.value::<i64>("SELECT count(paused_at) FROM outbox.destination").await, 1);
-    assert_eq!(via(&lambda, &accept).await.code, Some(1));
 
     let actor = "SELECT string_agg(actor, '; ') FROM outbox.audit WHERE action = 'accept_target'";
     let actor: String = db.value(actor).await;

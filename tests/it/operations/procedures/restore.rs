@@ -130,14 +130,14 @@ async fn a_message_that_is_newer_than_the_backup_reaches_the_copy_once_unless_it
 const PRODUCTION: &str = "arn:aws:sqs:eu-west-1:111122223333:orders";
 const STAGING: &str = "arn:aws:sqs:eu-west-1:111122223333:staging-orders";
 
-/// An outbox that production's relay has used in a server that no longer runs, and a shell for it.
+/// An outbox that production's relay has used, and a shell for it that doesn't sleep.
 async fn restarted_or_cloned() -> (Untidy, Shell) {
     let untidy = Untidy::new("orders").await;
     assert_eq!(refusals(&untidy.db, PRODUCTION).await, 0);
-    untidy.db.run("UPDATE outbox.destination SET kept_stamp = 'earlier'").await;
     let url = untidy.db.url_of("operator");
     let shell =
         Shell::new(&[("STAGING_URL", &url), ("destination", "orders"), ("target", STAGING)]);
+    shell.follow("sleep() { :; }").await;
     (untidy, shell)
 }
 
@@ -180,6 +180,8 @@ async fn the_step_for_a_staging_copy_deletes_nothing_between_two_polls_of_produc
     for (target, n_refusals) in [(PRODUCTION, 0), (&in_other_account, 1)] {
         assert_eq!(refusals(&production.db, target).await, n_refusals);
     }
+    let poll = format!("SELECT outbox.keep_targets('{{orders}}', '{{{PRODUCTION}}}')");
+    shell.follow(&format!("sleep() {{ psql '{}' -Xc \"{poll}\"; }}", production.db.url())).await;
     let count = async || production.db.value::<i64>("SELECT count(*) FROM outbox.message").await;
     let n_messages = count().await;
     assert_ne!(shell.paste(&step).await.code, Some(0));

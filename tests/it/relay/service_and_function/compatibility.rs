@@ -105,18 +105,12 @@ async fn an_idle_single_outbox_stays_within_its_query_and_connection_budget(scen
     let n_connections = 1 + usize::from(is_slow);
     let steps = scene.proxy.steps();
     assert_eq!(count("record_run"), 2, "{steps:?}");
-    let is_alone = |pair: &[String]| {
-        ["needs_writer", "keep_targets"].contains(&&*pair[0]) && pair[1] == "commit"
-    };
-    assert!(!steps.windows(2).any(is_alone), "{steps:?}");
     for step in &steps {
         let most = match step.as_str() {
             "begin" | "commit" => continue,
             "connect" | "backend" => n_connections,
             "check_version" | "record_targets" => 1,
             "end_holds" => count("record_targets"), // It shares that round trip.
-            // These share the round trip of a poll.
-            "needs_writer" | "keep_targets" => count("due") + count("unfinished"),
             "unfinished" => n_polls,
             "due" | "bookmark_state" => n_scans,
             "record_run" => 2,

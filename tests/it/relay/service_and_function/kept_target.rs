@@ -39,7 +39,7 @@ async fn a_relay_stops_when_its_database_is_replaced_and_goes_on_after_an_accept
     let host = scene.start(relay(scene)).await;
     scene.drain(&host).await;
 
-    let as_in_a_clone = "UPDATE $schema.destination SET kept_target = kept_target || '-live', kept_stamp = 'elsewhere'";
+    let as_in_a_clone = "UPDATE $schema.destination SET kept_target = kept_target || '-live'";
     scene.run_in_each(as_in_a_clone).await;
     host.run_until("the refusal", async || holds_in_each(scene, "lacks_relay").await).await;
     let n_waiting = scene.enqueue(2).await;
@@ -52,12 +52,12 @@ async fn a_relay_stops_when_its_database_is_replaced_and_goes_on_after_an_accept
 
     let mut accept = cli::command(
         &scene.db.url(),
-        &["resume", "orders", "--reason", "staging", "--target", target(scene)],
+        &["resume", "orders", "--reason", "staging", "--target", target(scene), "--yes"],
     );
     if scene.has_sources() {
         let sources: Value =
             scene.schemas.iter().map(|it| json!({ "name": it, "schema": it })).collect();
-        accept.args(["--all-sources", "--yes"]).env("OUTBOX_SOURCES", sources.to_string());
+        accept.arg("--all-sources").env("OUTBOX_SOURCES", sources.to_string());
     }
     let ended = Process::start(accept).ended().await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
@@ -65,13 +65,18 @@ async fn a_relay_stops_when_its_database_is_replaced_and_goes_on_after_an_accept
     assert!(host.stop().await.contains("target_refused"));
 }
 
-check!(an_idle_relay_confirms_its_target_after_a_restart_of_the_database);
-async fn an_idle_relay_confirms_its_target_after_a_restart_of_the_database(scene: &Scene) {
+check!(an_idle_relay_ends_the_report_of_a_refusal);
+async fn an_idle_relay_ends_the_report_of_a_refusal(scene: &Scene) {
     let host = scene.start(relay(scene)).await;
-    for _ in 0..2 {
-        host.run_until("a stamp", async || holds_in_each(scene, "kept_stamp <> 'earlier'").await)
-            .await;
-        scene.run_in_each("UPDATE $schema.destination SET kept_stamp = 'earlier'").await;
-    }
+    let is_served =
+        async || holds_in_each(scene, "kept_target IS NOT NULL AND NOT lacks_relay").await;
+    host.run_until("the first target", is_served).await;
+    let other =
+        "SELECT $schema.keep_targets('{orders}', '{arn:aws:sns:us-east-1:111122223333:other}')";
+    scene.run_in_each(other).await;
+    host.run_until("a promise", async || {
+        holds_in_each(scene, "served_until > now() AND NOT lacks_relay").await
+    })
+    .await;
     host.stop_without_failures().await;
 }

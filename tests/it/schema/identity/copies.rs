@@ -153,6 +153,7 @@ async fn rows_copied_into_a_migrated_outbox_bring_their_identity_along() {
     fleet.outbox("migrate", 0).await;
     past(&target, "acme").await.assert_has_nothing_of(&acme);
     restore(&target, &dump(&fleet.db, &["--schema", "acme", "--data-only"]).await).await;
+    fleet.outbox("resume --source acme --yes --reason restored", 0).await;
     fleet.drain("acme").await;
     assert_eq!(past(&target, "acme").await, acme);
 }

@@ -187,7 +187,7 @@ async fn a_relay_and_an_operator_with_direct_grants_get_the_functions_for_kept_t
     Tool::Psql.upgrade(&db).await.unwrap();
 
     for (login, role, expected) in [
-        (&relay, Login::Relay, &["keep_targets"][..]),
+        (&relay, Login::Relay, &["is_same_target", "keep_targets", "target_account"][..]),
         (&operator, Login::Admin, &["is_same_target", "target_account"]),
     ] {
         let callable = format!(

@@ -40,7 +40,8 @@ async fn programs_of_version_25_are_served_and_keep_their_objects_and_privileges
     let lost = before.iter().filter(|object| !after.contains(object));
     let mut lost: Vec<_> = lost.filter_map(|object| object.split([' ', '.', '(']).next()).collect();
     lost.dedup();
-    assert_eq!(lost, ["refuse_source"]);
+    // keep_targets has gained arguments with defaults. relay::kept_target calls it in the old way.
+    assert_eq!(lost, ["keep_targets", "refuse_source"]);
     assert_eq!(db.value::<i32>("SELECT outbox.serves_since()").await, 25);
 }
 
@@ -56,12 +57,11 @@ async fn a_view_of_all_columns_of_the_messages_survives_the_upgrade() {
 }
 
 #[tokio::test]
-async fn the_upgrade_waits_for_no_producer_and_no_running_handler() {
+async fn the_upgrade_waits_for_no_handler_that_has_not_enqueued() {
     for tool in ALL_TOOLS {
         let db = at_version(25).await;
         let handler = db.connect().await;
-        let work =
-            format!("BEGIN; {}; {ENQUEUE}; SELECT outbox.purge_inbox()", receive("billing", "a"));
+        let work = format!("BEGIN; {}; SELECT outbox.purge_inbox()", receive("billing", "a"));
         handler.batch_execute(&work).await.unwrap();
         tool.upgrade(&db).await.unwrap();
 

@@ -13,14 +13,14 @@ use crate::all_sources::summary::{Judged, Summary};
 use crate::args;
 use crate::backend::Backend;
 use crate::exit::Exit;
-use crate::output::{Output, plain};
+use crate::output::Output;
 use crate::prompt::{ask, can_ask};
 
 /// What a resume did in one source, or would do.
 #[derive(Clone, Serialize)]
 struct SourceResume {
     resumed: bool,
-    /// The pause that ends. Without one, a resume closes a breaker or accepts a target.
+    /// The pause that ends. Without one, a resume closes a breaker.
     pause: Option<ActivePause>,
     /// Whether another pause holds back some of the same messages.
     still_paused: bool,
@@ -40,7 +40,7 @@ pub(super) async fn run(
     }
 
     let show = |all: Summary<SourceResume>, verb: &str| {
-        let totals = totals(&all, verb, what, resume);
+        let totals = totals(&all, verb, what);
         let all = all.expecting_any(|it| it.resumed, "no source has anything to resume");
         all.show(output, Some(totals))
     };
@@ -52,7 +52,7 @@ pub(super) async fn run(
     }
 
     if !resume.yes && previews.results().any(|it| it.resumed) {
-        let text = previews.text(Some(totals(&previews, "would resume", what, resume)));
+        let text = previews.text(Some(totals(&previews, "would resume", what)));
         if !ask(&format!("{text}\nResume them?"))? {
             return Err(Failure::problem("nothing was resumed"));
         }
@@ -77,18 +77,9 @@ pub(super) async fn run(
 }
 
 async fn preview(backend: &Backend, resume: &Resume) -> Result<SourceResume, Failure> {
-    let Status { pauses, breakers, refused_targets, .. } =
+    let Status { pauses, breakers, .. } =
         backend.send(Request::Status(StatusOptions::default())).await?;
     let name = resume.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
-    if resume.target.is_some() {
-        return Ok(SourceResume {
-            resumed: refused_targets.iter().any(|it| it.destination == name),
-            pause: None,
-            still_paused: pauses
-                .iter()
-                .any(|it| [name, ALL_DESTINATIONS].contains(&&*it.destination)),
-        });
-    }
     let pause = pauses.iter().find(|it| it.destination == name).cloned();
     let mut others = pauses.iter().filter(|it| it.destination != name);
     Ok(SourceResume {
@@ -99,15 +90,11 @@ async fn preview(backend: &Backend, resume: &Resume) -> Result<SourceResume, Fai
     })
 }
 
-fn totals(all: &Summary<SourceResume>, verb: &str, what: &str, resume: &Resume) -> String {
+fn totals(all: &Summary<SourceResume>, verb: &str, what: &str) -> String {
     let mut lines = Vec::from_iter(all.line_where(&format!("{verb} {what}"), |it| it.resumed));
     let resumed = all.named_results().filter(|(_, it)| it.resumed);
     lines.extend(by_owner(resumed.filter_map(|(source, it)| Some((source, it.pause.as_ref()?)))));
-    let without_pause = match &resume.target {
-        Some(target) => format!("  new target {}", plain(target)),
-        None => "  circuit breaker open".to_owned(),
-    };
-    lines.extend(all.line_where(&without_pause, |it| it.resumed && it.pause.is_none()));
+    lines.extend(all.line_where("  circuit breaker open", |it| it.resumed && it.pause.is_none()));
     lines.extend(all.line_where("another pause still applies", |it| it.still_paused));
     lines.join("\n")
 }

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use outbox_engine::{FinishedRun, FullReport, Relay, RunReport};
 use outbox_runtime::advice::{Command, Failure};
-use outbox_runtime::aws_access::{own_fault, settings_digest, sign_in_for};
+use outbox_runtime::aws_access::{own_fault, poller, settings_digest, sign_in_for};
 use outbox_service::CountingPublisher;
 use outbox_sources::{TIME_TO_CANCEL, run_failure};
 use outbox_store::{NotSent, NotSentReason as Reason, Store};
@@ -67,7 +67,9 @@ pub(crate) async fn drain(
     let store = store.with_settings_digest(&settings_digest(&configured, &aws));
     let publisher = CountingPublisher::new(&aws, move |request| bar.inc(request.n_accepted));
     let policy = context.settings.relay.policy.clone();
-    let engine = Relay::new(store.clone(), publisher, configured, policy, process_name());
+    let name = process_name();
+    let store = store.with_poller(poller(Some(&name), policy.poll, &configured, &aws));
+    let engine = Relay::new(store.clone(), publisher, configured, policy, name);
 
     let mut sum = FullReport::default();
     let mut got_further_at = started;

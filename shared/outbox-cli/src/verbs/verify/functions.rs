@@ -55,7 +55,13 @@ pub(super) async fn check_source(
 }
 
 async fn examine_admin(admin: &Backend) -> Result<Diagnosis, Failure> {
-    Box::pin(admin.send(Request::Doctor(Doctor::default()))).await
+    let Diagnosis { mut findings, .. } =
+        Box::pin(admin.send(Request::Doctor(Doctor::default()))).await?;
+    // That may be the relay from before the deploy. Today's relay checks its own targets.
+    for finding in findings.iter_mut().filter(|it| it.subject == subjects::REFUSED_RELAY) {
+        finding.severity = Severity::Note;
+    }
+    Ok(findings.into())
 }
 
 async fn examine(stack: &Stack, function: &str, source: Option<&str>) -> Result<Diagnosis, String> {

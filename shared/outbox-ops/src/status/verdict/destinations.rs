@@ -19,7 +19,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut under_pause_of_all = Vec::new();
     for of in &facts.destinations {
         let name = &of.backlog.destination;
-        if facts.unknown.contains(name) && !refused::stops(name, facts) {
+        if facts.unknown.contains(name) {
             problems.push(unknown_destination(of));
         }
         // It opened between two queries, or the list of breakers was cut.

@@ -114,7 +114,8 @@ pub(super) fn note(facts: &Facts) -> Option<Problem> {
 fn unexplained(facts: &Facts) -> impl Iterator<Item = (&DestinationStatus, &str, i64)> {
     let tried = facts.destinations.iter().filter(|of| {
         let name = &of.backlog.destination;
-        !(of.backlog.breaker_open || facts.has_listed_breaker(name) || facts.unknown.contains(name))
+        let lacks_relay = facts.unknown.contains(name) || super::refused::stops(name, facts);
+        !(of.backlog.breaker_open || facts.has_listed_breaker(name) || lacks_relay)
     });
     tried.flat_map(|of| {
         let failures = facts.failures.get(&of.backlog.destination).into_iter().flatten();

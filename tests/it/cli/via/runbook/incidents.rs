@@ -65,7 +65,7 @@ async fn a_message_that_was_scheduled_too_late_goes_out_now_and_keeps_its_groups
 
 #[tokio::test]
 async fn a_destination_moves_to_a_new_queue_and_doctor_catches_a_misspelt_one() {
-    let [pause, doctor, resume] = steps("Change the queue");
+    let [pause, accept, doctor, resume] = steps("Change the queue");
     let [replay] = steps("A queue was deleted");
     let mut incident = Incident::new(&["g"; 3]).await;
     incident.update("available_at = now() + interval '1 hour' WHERE id > 1").await;
@@ -75,6 +75,12 @@ async fn a_destination_moves_to_a_new_queue_and_doctor_catches_a_misspelt_one() 
     incident.assert_delivers(&[1]).await;
 
     incident.queue = Queue::fifo().await;
+    // The emulator's target was never kept, so this stands for it.
+    let former = "arn:aws:sqs:us-east-1:111122223333:former.fifo";
+    incident.db.run(&format!("UPDATE outbox.destination SET kept_target = '{former}'")).await;
+    incident
+        .follow(&format!("{} --yes", accept.replace("ARN", incident.queue.url()).trim_end()))
+        .await;
     let (login, aws) = (incident.db.url_of("relay"), Queue::endpoint_url());
     let as_relay = format!(
         "(unset OUTBOX_VIA; export OUTBOX_DATABASE_URL='{login}' AWS_ENDPOINT_URL={aws}; {doctor})"

@@ -37,7 +37,7 @@ pub(super) fn sentence(of: &NotSent) -> String {
 
 /// The sentence and the next step for a destination that has refused the relay.
 pub(super) fn refused(of: &NotSent, refused: &RefusedTarget) -> (String, String) {
-    let RefusedTarget { target, kept_target, .. } = refused;
+    let (target, kept_target) = (refused.target_in_words(), &refused.kept_target);
     let why =
         format!("the destination keeps the target {kept_target}, but this relay has {target}");
     (with_count(of, &why), Command::new("status").to_string())
