@@ -147,7 +147,7 @@ BEGIN
     -- enqueued_by makes the commit check the row (overtaken.sql). An id that the statement gave stays, as in a restore.
     NEW.enqueued_by := CASE
         WHEN takes_turns IS NULL AND NEW.replay_id IS NULL AND current_setting('session_replication_role') <> 'replica'
-             AND current_setting('transaction_isolation') LIKE 'read %'
+             AND current_setting('transaction_isolation') <> 'serializable'
              AND (NEW.id = pg_sequence_last_value('outbox.message_id_seq') OR outbox.has_just_drawn(NEW.id))
         THEN pg_current_xact_id()::text::bigint
     END;

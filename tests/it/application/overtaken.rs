@@ -33,6 +33,85 @@ async fn only_the_overtaken_group_moves_and_it_keeps_its_own_order() {
     assert_eq!(order(&db).await, "x c y a1 b3 d6");
 }
 
+const SEND: &str = "UPDATE outbox.message SET dispatched_at = now() WHERE dispatched_at IS NULL;";
+
+/// Draws more ids than the check looks up one by one.
+const BUSY: &str = "SELECT nextval('outbox.message_id_seq') FROM generate_series(1, 40);";
+
+/// Removes the index entries that Postgres may remove.
+async fn clean_up(db: &Database) {
+    db.run("SELECT count(*) FROM outbox.group_heads('orders', '{}', 0, '', NULL)").await;
+    db.run("VACUUM (INDEX_CLEANUP ON) outbox.message").await;
+}
+
+#[tokio::test]
+async fn a_message_moves_behind_an_overtaker_that_no_longer_waits() {
+    let db = Database::fresh().await;
+    let dies = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused';";
+    let own_index = "CREATE INDEX mine ON outbox.message (destination, message_group, id)";
+    for setup in ["", "SET track_counts = off", own_index] {
+        let slow = db.connect().await;
+        slow.batch_execute(setup).await.unwrap();
+        for level in ["READ COMMITTED", "REPEATABLE READ"] {
+            for meanwhile in ["", SEND, dies, &[SEND, BUSY].concat()] {
+                for (last, expected) in [(String::new(), "b a"), (enqueue("c", "g"), "b a c")] {
+                    db.run("DELETE FROM outbox.message").await;
+                    let begin = format!("BEGIN ISOLATION LEVEL {level}; {}", enqueue("a", "g"));
+                    slow.batch_execute(&begin).await.unwrap();
+                    db.run(&enqueue("b", "g")).await;
+                    db.run(meanwhile).await;
+                    clean_up(&db).await;
+                    slow.batch_execute(&format!("{last} COMMIT")).await.unwrap();
+                    let stored = order(&db).await.replace(|c: char| c.is_ascii_digit(), "");
+                    assert_eq!(stored, expected, "{setup}, {level}, {meanwhile}");
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn other_groups_and_a_transactions_own_changes_move_nothing() {
+    let (b, c) = (enqueue("b", "g"), enqueue("c", "g"));
+    for (own, expected) in [
+        (format!("SAVEPOINT s; {b} ROLLBACK TO s; {c}"), "a c x"),
+        (format!("{b} SELECT outbox.cancel(2); {c}"), "a c x"),
+        (format!("{b} SELECT outbox.reschedule(2, now() + '1 day'); {c}"), "a b c x"),
+    ] {
+        let db = Database::fresh().await;
+        let slow = begun(&db, &(enqueue("a", "g") + &own)).await;
+        db.run(&[&enqueue("x", "h"), SEND, BUSY].concat()).await;
+        slow.batch_execute("COMMIT").await.unwrap();
+        assert_eq!(order(&db).await, expected, "{own}");
+    }
+}
+
+/// Autovacuum can't see the open transaction's rows, so it finds a nearly drained table.
+#[tokio::test]
+async fn a_large_commit_reads_few_rows_for_each_message_whatever_the_statistics_say() {
+    let read = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relid = 'outbox.message'::regclass";
+    for (n_sent, is_overtaken) in [(0, false), (700, false), (700, true)] {
+        let db = Database::fresh().await;
+        db.insert(n_sent, "'orders'", "'g' || i % 150").await;
+        db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 2").await;
+        let bulk = "SELECT count(outbox.enqueue('orders', 't', '{}', 'g' || n % 1000)) FROM generate_series(1, 4000) AS n";
+        let slow = begun(&db, bulk).await;
+        if is_overtaken {
+            db.insert(1_000, "'orders'", "'g' || i - 1").await;
+            db.run(SEND).await;
+        }
+        db.run("ANALYZE outbox.message").await;
+        let n_read = async || slow.query_one(read, &[]).await.unwrap().get::<_, i64>(0);
+        let before = n_read().await;
+        slow.batch_execute("SET CONSTRAINTS ALL IMMEDIATE").await.unwrap();
+        let n_each = (n_read().await - before) / 4_000;
+        assert!(n_each <= 10, "{n_each} rows for each message: {n_sent}, {is_overtaken}");
+        slow.batch_execute("COMMIT").await.unwrap();
+        let n_moved = db.value::<i64>("SELECT count(enqueued_as) FROM outbox.message").await;
+        assert_eq!(n_moved, if is_overtaken { 4_000 } else { 0 });
+    }
+}
+
 /// Postgres keeps the index entries of moved and cancelled rows while their transaction is open.
 #[tokio::test]
 async fn a_commit_reads_few_index_entries_for_each_message_that_has_moved_or_was_cancelled() {
@@ -55,6 +134,20 @@ async fn a_commit_reads_few_index_entries_for_each_message_that_has_moved_or_was
         let moved = "SELECT count(enqueued_as) FROM outbox.message";
         assert_eq!(db.value::<i64>(moved).await, n_moved, "{then}");
     }
+}
+
+/// As in an import of history.
+#[tokio::test]
+async fn a_commit_reads_few_index_entries_for_each_message_that_it_has_marked_as_sent() {
+    let db = Database::fresh().await;
+    let owner = db.connect().await;
+    let bulk =
+        "SELECT outbox.enqueue('orders', 't', n::text, 'g') FROM generate_series(1, 2000) AS n";
+    let import = format!("BEGIN; {bulk}; {SEND} SET CONSTRAINTS ALL IMMEDIATE");
+    owner.batch_execute(&import).await.unwrap();
+    let counter = "SELECT pg_stat_get_xact_tuples_returned('outbox.message_group_idx'::regclass)";
+    let n_read: i64 = owner.query_one(counter, &[]).await.unwrap().get(0);
+    assert!((1_000..10_000).contains(&n_read), "{n_read}");
 }
 
 #[tokio::test]

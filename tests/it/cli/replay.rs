@@ -9,6 +9,7 @@ use super::{command, sentence};
 use crate::database::statement;
 
 pub(super) mod archive;
+mod order;
 
 /// Inserts `n` messages for `orders`, enqueued a minute apart and sent an hour ago. They cycle
 /// through the groups g0 to g2.

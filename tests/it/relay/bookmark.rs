@@ -85,7 +85,7 @@ async fn messages_of_a_long_transaction_are_claimed_in_group_order_right_after_i
     traffic_passes(&db, &store).await;
     let long = db.connect().await;
     // At this level its commit draws no new id, so the message stays behind the bookmark.
-    long.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ").await.unwrap();
+    long.batch_execute("BEGIN ISOLATION LEVEL SERIALIZABLE").await.unwrap();
     let both = format!("{INSERT} VALUES ('orders', 't', '1', 'g'), ('orders', 't', '2', NULL)");
     long.batch_execute(&both).await.unwrap();
     traffic_passes(&db, &store).await;

@@ -36,7 +36,7 @@ async fn under_read_committed_a_group_arrives_in_the_order_of_its_commits() {
 
 #[tokio::test]
 async fn under_repeatable_read_a_group_arrives_in_the_order_of_its_commits() {
-    assert_eq!(race(&LEVELS[1..2]).await, 0);
+    assert!(race(&LEVELS[1..2]).await > 0, "no transaction was overtaken");
 }
 
 #[tokio::test]
@@ -59,7 +59,7 @@ async fn race(levels: &[&str]) -> i64 {
     )
     .await;
     let endpoint = Endpoint::start();
-    // A slow target keeps messages waiting. One that has been sent can't be passed any more.
+    // A slow target keeps messages waiting, so that their ids decide the order.
     endpoint.answer_always(|_| Answer::Accept.after(Duration::from_millis(5)));
     let _relays = [(); 2].map(|()| {
         let mut command = set_up("outbox", &db.url(), &endpoint);
