@@ -73,8 +73,8 @@ DECLARE
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
         [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.served_until", "identity.n_known"]],
-        [26, "function", ["do_note_failure", "give_up", "note_failure", "note_identity", "pause_copy"]],
-        [26, "function", ["pause_if_merged", "purge_failures", "refuses_target"]],
+        [26, "function", ["do_note_failure", "give_up", "group_index_steps", "note_failure", "note_identity"]],
+        [26, "function", ["pause_copy", "pause_if_merged", "purge_failures", "refuses_target"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
         [26, "table", ["failing", "inbox_failure"]],
         [26, "trigger", ["identity.identity_inserted"]]
@@ -2057,7 +2057,7 @@ BEGIN
     IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
         EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
     END IF;
-    -- Relays record ordered_groups only hourly, so it may be left from one with another target. Each poll updates kept_target.
+    -- Relays record ordered_groups only hourly, so it may be left from one with another target. kept_target changes at once.
     SELECT state.commit_order INTO takes_turns
     FROM outbox.destination AS state
     WHERE state.name = NEW.destination
@@ -2067,7 +2067,7 @@ BEGIN
     -- enqueued_by makes the commit check the row (overtaken.sql). An id that the statement gave stays, as in a restore.
     NEW.enqueued_by := CASE
         WHEN takes_turns IS NULL AND NEW.replay_id IS NULL AND current_setting('session_replication_role') <> 'replica'
-             AND current_setting('transaction_isolation') LIKE 'read %'
+             AND current_setting('transaction_isolation') <> 'serializable'
              AND (NEW.id = pg_sequence_last_value('outbox.message_id_seq') OR outbox.has_just_drawn(NEW.id))
         THEN pg_current_xact_id()::text::bigint
     END;
@@ -2199,8 +2199,12 @@ COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destinatio
 -- higher id in the same group first. It then draws new ids for its messages of that group, during its COMMIT. It still holds its own
 -- locks then, and takes no other. So of two transactions that change the same row, the second always sees the first one's messages.
 --
--- outbox.order_message marks the rows to check, with enqueued_by. It marks none under REPEATABLE READ or SERIALIZABLE. The check could
--- see no later commit there, and Postgres itself refuses the second writer of a row.
+-- A replay goes by id too, so the check must also notice a message that has been sent meanwhile, or that the snapshot hides. No query of
+-- message_group_idx returns such a row. But Postgres keeps its index entry while this older transaction is open, and counts each entry
+-- that a search passes. The count includes uncommitted and cancelled rows, so a group can move without need. That does no harm.
+--
+-- outbox.order_message marks the rows to check, with enqueued_by. It marks none under SERIALIZABLE, where the check's reads would make
+-- many more transactions fail with 40001.
 
 CREATE OR REPLACE FUNCTION outbox.has_just_drawn(id bigint) RETURNS boolean
 LANGUAGE plpgsql
@@ -2213,13 +2217,26 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.has_just_drawn IS 'Part of outbox.order_message: whether this is the latest id that the session has drawn.';
 
--- Each row looks only at the next one of its group, so a large transaction costs the same for each message.
+-- Searches count too. So a search that wasn't counted, because track_counts is off or it used another index, never looks like one that
+-- passed nothing. Postgres inlines this function.
+CREATE OR REPLACE FUNCTION outbox.group_index_steps() RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT pg_stat_get_xact_numscans('outbox.message_group_idx'::regclass) + pg_stat_get_xact_tuples_returned('outbox.message_group_idx'::regclass)
+$function$;
+COMMENT ON FUNCTION outbox.group_index_steps IS 'Part of outbox.move_if_overtaken: a counter of this session''s searches in message_group_idx, plus the entries that they read.';
+
+-- Each row looks only at the next one of its group, so a large transaction costs the same for each message. The settings leave the planner
+-- no other way, even if the statistics say that the table is empty.
 CREATE OR REPLACE FUNCTION outbox.move_if_overtaken() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET plan_cache_mode = force_generic_plan
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_sort = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
     few_ids  CONSTANT integer := 32;
     n_later  CONSTANT bigint := pg_sequence_last_value('outbox.message_id_seq') - NEW.id;
+    n_steps  bigint;
+    next_id  bigint;
     next_by  bigint;
     setting  text;
     first_id bigint;
@@ -2229,32 +2246,52 @@ BEGIN
     IF n_later = 0 THEN -- Nobody has enqueued since.
         RETURN NULL;
     ELSIF n_later > few_ids THEN
-        -- The search for a row that has moved or was cancelled would pass the old index entries of all the others like it.
-        -- Passing a few costs less than this lookup.
-        IF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN
-            RETURN NULL;
+        -- The search for a row that this transaction has moved, cancelled or finished would pass the old index entries of all the others
+        -- like it. This lookup prevents that, once an earlier search has passed any entry. The cast is cheaper than TG_RELID, because
+        -- Postgres evaluates it only once.
+        IF current_setting('outbox_locks.first_id_' || 'outbox.message'::regclass::oid::text, true) <> '' THEN
+            IF (SELECT m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) FROM outbox.message AS m WHERE m.id = NEW.id) IS NOT TRUE THEN
+                RETURN NULL;
+            END IF;
         END IF;
     END IF;
 
+    n_steps := outbox.group_index_steps();
     -- An equality on the group would let the planner walk the primary key.
-    SELECT m.enqueued_by INTO next_by
+    SELECT m.id, m.enqueued_by INTO next_id, next_by
     FROM outbox.message AS m
     WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
       AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
     ORDER BY m.message_group, m.id
     LIMIT 1;
-    IF NOT FOUND THEN
+    IF NOT FOUND AND outbox.group_index_steps() = n_steps + 1 THEN -- The search passed no entry.
         RETURN NULL;
     END IF;
 
     -- The triggers fire in order of id, so this setting is a lower bound of the rows that may have to move.
-    setting := 'outbox_locks.first_id_' || TG_RELID;
+    setting := 'outbox_locks.first_id_' || 'outbox.message'::regclass::oid::text;
     first_id := set_config(setting, least(NEW.id, nullif(current_setting(setting, true), '')::bigint)::text, true);
-    IF next_by = NEW.enqueued_by THEN -- That row's trigger is still to come.
+    IF next_by = NEW.enqueued_by AND outbox.group_index_steps() = n_steps + 2 THEN -- The next entry is our own, and its trigger is still to come.
         RETURN NULL;
-    ELSIF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN -- It has moved already, or was cancelled.
-        RETURN NULL;
-    ELSIF EXISTS (
+    ELSIF (SELECT m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) FROM outbox.message AS m WHERE m.id = NEW.id) IS NOT TRUE THEN
+        RETURN NULL; -- It has moved already, or was cancelled or finished.
+    ELSIF (next_id IS NULL OR next_by = NEW.enqueued_by) AND coalesce(next_id - NEW.id, n_later) <= few_ids
+          AND current_setting('transaction_isolation') LIKE 'read %'
+    THEN
+        -- The search passed a hidden entry. Among so few ids, the primary key can show whether it belongs to a committed message.
+        PERFORM FROM (
+            SELECT m.destination, m.message_group
+            FROM outbox.message AS m
+            WHERE m.id > NEW.id AND m.id <= coalesce(next_id - 1, NEW.id + n_later)
+            OFFSET 0
+        ) AS skipped
+        WHERE skipped.destination = NEW.destination AND skipped.message_group = NEW.message_group;
+        IF NOT FOUND THEN
+            RETURN NULL;
+        END IF;
+    END IF;
+
+    IF EXISTS (
         -- No message may pass a later one of its own transaction that has no mark, such as one with a given id. A visible row whose
         -- transaction is in progress is our own. xmin has only 32 bits, so its full number is counted from this transaction's.
         SELECT FROM (
@@ -2283,7 +2320,7 @@ BEGIN
     RETURN NULL;
 END
 $function$;
-COMMENT ON FUNCTION outbox.move_if_overtaken IS 'At COMMIT, gives this transaction''s messages of a group new ids, if another transaction has committed a higher one there.';
+COMMENT ON FUNCTION outbox.move_if_overtaken IS 'At COMMIT, gives this transaction''s messages of a group new ids, if another transaction may have committed a higher one there.';
 
 DROP TRIGGER IF EXISTS message_committed ON outbox.message;
 CREATE CONSTRAINT TRIGGER message_committed AFTER INSERT ON outbox.message DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
@@ -3970,30 +4007,40 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.group_heads IS 'The first unfinished message of each group from that name on, for a row of outbox.bounds: of the first listed groups by name, and of as many unlisted ones.';
 
--- group_heads visits every group, even one whose only message is due next week. Where that would be a long walk, this function lists
--- the groups of the due messages instead. Reading a due message costs about a tenth of a visit, but one group can have any number of them.
--- So it tries both ways with rising limits, and keeps the first that ends. With 20,000 due messages, it settles for the walk.
+-- group_heads visits every group, even one that is held, or whose only message is due next week. Where that would be a long walk, this
+-- function lists the groups of the due messages instead. Reading a due message costs about a tenth of a visit, but one group can have any
+-- number of them. So it tries both ways with rising limits, and keeps the first that ends. With 20,000 due messages, it settles for the walk.
+--
+-- The messages behind a hold are due, so each of their groups needs a visit anyway. Beside holds, it therefore gives up at 2,500 due
+-- messages, and tries only for the first page of a search.
 --
 -- It relies on the planner settings of the relay's queries.
 CREATE OR REPLACE FUNCTION outbox.due_groups(destination text, INOUT groups jsonb, INOUT unlisted_from bigint, first_group text, most bigint)
 LANGUAGE plpgsql STABLE
 AS $function$
 DECLARE
-    lowest_id CONSTANT bigint := -9223372036854775808;
-    n_visits  integer;
-    names     text[];
+    lowest_id     CONSTANT bigint := -9223372036854775808;
+    n_visits      integer;
+    are_scheduled boolean;
+    are_held      boolean;
+    names         text[];
 BEGIN
     -- With a bookmark, the due part of the index is full of sent messages.
     IF unlisted_from IS DISTINCT FROM lowest_id THEN
         RETURN;
     END IF;
     FOREACH n_visits IN ARRAY '{10, 50, 250, 2000}'::integer[] LOOP
-        PERFORM FROM outbox.message AS m
-        WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
-          AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-        ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-        OFFSET n_visits LIMIT 1;
-        EXIT WHEN NOT FOUND; -- Few messages are scheduled.
+        SELECT (SELECT true FROM outbox.message AS m
+                WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+                  AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                OFFSET n_visits LIMIT 1),
+               (SELECT true FROM outbox.message AS m
+                WHERE m.holds_group AND m.destination = due_groups.destination AND first_group = '' AND n_visits < 2000
+                ORDER BY m.message_group
+                OFFSET n_visits LIMIT 1)
+        INTO are_scheduled, are_held;
+        EXIT WHEN are_scheduled IS NULL AND are_held IS NULL;
 
         names := ARRAY(
             SELECT m.message_group
@@ -4005,7 +4052,20 @@ BEGIN
         IF cardinality(names) < 10 * n_visits THEN
             SELECT coalesce(jsonb_object_agg(page.name, lowest_id), '{}') INTO groups
             FROM (
-                SELECT DISTINCT name COLLATE "C" AS name FROM unnest(names) AS name WHERE name COLLATE "C" >= first_group ORDER BY 1 LIMIT most
+                SELECT due.name
+                FROM (
+                    SELECT DISTINCT name COLLATE "C" AS name FROM unnest(names) AS name WHERE name COLLATE "C" >= first_group ORDER BY 1 OFFSET 0
+                ) AS due
+                -- Held groups would fill the page. A redriven message can precede the dead one, so the group's first message decides.
+                WHERE are_held IS NULL OR (
+                    SELECT m.dead_at IS NULL
+                    FROM outbox.message AS m
+                    WHERE m.destination = due_groups.destination AND m.message_group >= due.name AND m.message_group <= due.name
+                      AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+                    ORDER BY m.message_group, m.id
+                    LIMIT 1)
+                ORDER BY 1
+                LIMIT most
             ) AS page;
             unlisted_from := NULL;
             RETURN;
@@ -4017,7 +4077,7 @@ BEGIN
     END LOOP;
 END
 $function$;
-COMMENT ON FUNCTION outbox.due_groups IS 'Narrows a row of outbox.bounds for outbox.group_heads: beside many scheduled messages, it leaves out the groups that have nothing due.';
+COMMENT ON FUNCTION outbox.due_groups IS 'Narrows a row of outbox.bounds for outbox.group_heads: beside many scheduled messages or held groups, it leaves out groups that are held or have nothing due.';
 -- end sql/schema/bookmark_read.sql
 
 -- begin sql/schema/bookmark_start.sql
@@ -4582,7 +4642,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
-    outbox.has_just_drawn, outbox.move_if_overtaken,
+    outbox.has_just_drawn, outbox.group_index_steps, outbox.move_if_overtaken,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe

@@ -77,8 +77,8 @@ DECLARE
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
         [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.served_until", "identity.n_known"]],
-        [26, "function", ["do_note_failure", "give_up", "note_failure", "note_identity", "pause_copy"]],
-        [26, "function", ["pause_if_merged", "purge_failures", "refuses_target"]],
+        [26, "function", ["do_note_failure", "give_up", "group_index_steps", "note_failure", "note_identity"]],
+        [26, "function", ["pause_copy", "pause_if_merged", "purge_failures", "refuses_target"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
         [26, "table", ["failing", "inbox_failure"]],
         [26, "trigger", ["identity.identity_inserted"]]
@@ -614,6 +614,225 @@ LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_purge_inbox() END;
 COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, random part of the inbox, and returns their number. It also deletes records of failures that are over. Call it once per 100 messages, in a READ COMMITTED transaction of its own.';
 -- end sql/schema/receive.sql
+
+-- begin sql/schema/overtaken.sql group_index_steps move_if_overtaken
+CREATE OR REPLACE FUNCTION outbox.group_index_steps() RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT pg_stat_get_xact_numscans('outbox.message_group_idx'::regclass) + pg_stat_get_xact_tuples_returned('outbox.message_group_idx'::regclass)
+$function$;
+COMMENT ON FUNCTION outbox.group_index_steps IS 'Part of outbox.move_if_overtaken: a counter of this session''s searches in message_group_idx, plus the entries that they read.';
+CREATE OR REPLACE FUNCTION outbox.move_if_overtaken() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_sort = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    few_ids  CONSTANT integer := 32;
+    n_later  CONSTANT bigint := pg_sequence_last_value('outbox.message_id_seq') - NEW.id;
+    n_steps  bigint;
+    next_id  bigint;
+    next_by  bigint;
+    setting  text;
+    first_id bigint;
+    own_id   bigint;
+BEGIN
+    -- outbox.order_message has checked the schema for this row.
+    IF n_later = 0 THEN -- Nobody has enqueued since.
+        RETURN NULL;
+    ELSIF n_later > few_ids THEN
+        -- The search for a row that this transaction has moved, cancelled or finished would pass the old index entries of all the others
+        -- like it. This lookup prevents that, once an earlier search has passed any entry. The cast is cheaper than TG_RELID, because
+        -- Postgres evaluates it only once.
+        IF current_setting('outbox_locks.first_id_' || 'outbox.message'::regclass::oid::text, true) <> '' THEN
+            IF (SELECT m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) FROM outbox.message AS m WHERE m.id = NEW.id) IS NOT TRUE THEN
+                RETURN NULL;
+            END IF;
+        END IF;
+    END IF;
+
+    n_steps := outbox.group_index_steps();
+    -- An equality on the group would let the planner walk the primary key.
+    SELECT m.id, m.enqueued_by INTO next_id, next_by
+    FROM outbox.message AS m
+    WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+      AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+    ORDER BY m.message_group, m.id
+    LIMIT 1;
+    IF NOT FOUND AND outbox.group_index_steps() = n_steps + 1 THEN -- The search passed no entry.
+        RETURN NULL;
+    END IF;
+
+    -- The triggers fire in order of id, so this setting is a lower bound of the rows that may have to move.
+    setting := 'outbox_locks.first_id_' || 'outbox.message'::regclass::oid::text;
+    first_id := set_config(setting, least(NEW.id, nullif(current_setting(setting, true), '')::bigint)::text, true);
+    IF next_by = NEW.enqueued_by AND outbox.group_index_steps() = n_steps + 2 THEN -- The next entry is our own, and its trigger is still to come.
+        RETURN NULL;
+    ELSIF (SELECT m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) FROM outbox.message AS m WHERE m.id = NEW.id) IS NOT TRUE THEN
+        RETURN NULL; -- It has moved already, or was cancelled or finished.
+    ELSIF (next_id IS NULL OR next_by = NEW.enqueued_by) AND coalesce(next_id - NEW.id, n_later) <= few_ids
+          AND current_setting('transaction_isolation') LIKE 'read %'
+    THEN
+        -- The search passed a hidden entry. Among so few ids, the primary key can show whether it belongs to a committed message.
+        PERFORM FROM (
+            SELECT m.destination, m.message_group
+            FROM outbox.message AS m
+            WHERE m.id > NEW.id AND m.id <= coalesce(next_id - 1, NEW.id + n_later)
+            OFFSET 0
+        ) AS skipped
+        WHERE skipped.destination = NEW.destination AND skipped.message_group = NEW.message_group;
+        IF NOT FOUND THEN
+            RETURN NULL;
+        END IF;
+    END IF;
+
+    IF EXISTS (
+        -- No message may pass a later one of its own transaction that has no mark, such as one with a given id. A visible row whose
+        -- transaction is in progress is our own. xmin has only 32 bits, so its full number is counted from this transaction's.
+        SELECT FROM (
+            SELECT m.enqueued_by, age(m.xmin) AS age
+            FROM outbox.message AS m
+            WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+              AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            OFFSET 0
+        ) AS later
+        WHERE CASE WHEN later.enqueued_by IS NULL AND later.age <= 0
+                   THEN pg_xact_status((NEW.enqueued_by - later.age)::text::xid8) = 'in progress' END
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    FOR own_id IN
+        SELECT m.id
+        FROM outbox.message AS m
+        WHERE m.destination = NEW.destination AND (m.message_group, m.id) >= (NEW.message_group, first_id) AND m.message_group <= NEW.message_group
+          AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.enqueued_by = NEW.enqueued_by
+        ORDER BY m.message_group, m.id
+    LOOP
+        UPDATE outbox.message AS m SET id = DEFAULT, enqueued_as = coalesce(m.enqueued_as, m.id) WHERE m.id = own_id;
+    END LOOP;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.move_if_overtaken IS 'At COMMIT, gives this transaction''s messages of a group new ids, if another transaction may have committed a higher one there.';
+-- end sql/schema/overtaken.sql
+
+-- begin sql/schema/commit_order.sql order_message
+CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    takes_turns boolean; -- False if the destination has no order, and NULL in the usual case.
+BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
+    -- Relays record ordered_groups only hourly, so it may be left from one with another target. kept_target changes at once.
+    SELECT state.commit_order INTO takes_turns
+    FROM outbox.destination AS state
+    WHERE state.name = NEW.destination
+      AND (state.commit_order OR NOT (state.ordered_groups OR coalesce(state.kept_target LIKE '%.fifo', false)));
+
+    -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
+    -- enqueued_by makes the commit check the row (overtaken.sql). An id that the statement gave stays, as in a restore.
+    NEW.enqueued_by := CASE
+        WHEN takes_turns IS NULL AND NEW.replay_id IS NULL AND current_setting('session_replication_role') <> 'replica'
+             AND current_setting('transaction_isolation') <> 'serializable'
+             AND (NEW.id = pg_sequence_last_value('outbox.message_id_seq') OR outbox.has_just_drawn(NEW.id))
+        THEN pg_current_xact_id()::text::bigint
+    END;
+    IF takes_turns IS NOT TRUE THEN
+        RETURN NEW;
+    ELSIF NEW.replay_id IS NOT NULL OR current_setting('session_replication_role') = 'replica' THEN
+        RETURN NEW;
+    END IF;
+    LOOP
+        BEGIN
+            IF NOT outbox.try_first_turn(NEW.destination, NEW.message_group) THEN
+                PERFORM outbox.take_turn(NEW.destination, NEW.message_group);
+            END IF;
+            NEW.id := outbox.id_in_turn(NEW.id);
+            RETURN NEW;
+        EXCEPTION
+            WHEN SQLSTATE 'OB001' THEN -- The gate is closed.
+                PERFORM outbox.wait_for_lock(~outbox.destination_key(NEW.destination));
+            WHEN object_not_in_prerequisite_state THEN
+                IF SQLSTATE <> '55000' THEN -- The condition matches its whole class, which includes a lock timeout.
+                    RAISE;
+                END IF;
+                RETURN NEW; -- The session has drawn no id, so the statement gave this one.
+        END;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a message in an ordered group, marks it for outbox.move_if_overtaken. With commit order, it instead waits for the group''s turn, and draws the id again if it is no longer the latest.';
+-- end sql/schema/commit_order.sql
+
+-- begin sql/schema/bookmark_read.sql due_groups
+CREATE OR REPLACE FUNCTION outbox.due_groups(destination text, INOUT groups jsonb, INOUT unlisted_from bigint, first_group text, most bigint)
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    lowest_id     CONSTANT bigint := -9223372036854775808;
+    n_visits      integer;
+    are_scheduled boolean;
+    are_held      boolean;
+    names         text[];
+BEGIN
+    -- With a bookmark, the due part of the index is full of sent messages.
+    IF unlisted_from IS DISTINCT FROM lowest_id THEN
+        RETURN;
+    END IF;
+    FOREACH n_visits IN ARRAY '{10, 50, 250, 2000}'::integer[] LOOP
+        SELECT (SELECT true FROM outbox.message AS m
+                WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+                  AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                OFFSET n_visits LIMIT 1),
+               (SELECT true FROM outbox.message AS m
+                WHERE m.holds_group AND m.destination = due_groups.destination AND first_group = '' AND n_visits < 2000
+                ORDER BY m.message_group
+                OFFSET n_visits LIMIT 1)
+        INTO are_scheduled, are_held;
+        EXIT WHEN are_scheduled IS NULL AND are_held IS NULL;
+
+        names := ARRAY(
+            SELECT m.message_group
+            FROM outbox.message AS m
+            WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+              AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+            LIMIT 10 * n_visits);
+        IF cardinality(names) < 10 * n_visits THEN
+            SELECT coalesce(jsonb_object_agg(page.name, lowest_id), '{}') INTO groups
+            FROM (
+                SELECT due.name
+                FROM (
+                    SELECT DISTINCT name COLLATE "C" AS name FROM unnest(names) AS name WHERE name COLLATE "C" >= first_group ORDER BY 1 OFFSET 0
+                ) AS due
+                -- Held groups would fill the page. A redriven message can precede the dead one, so the group's first message decides.
+                WHERE are_held IS NULL OR (
+                    SELECT m.dead_at IS NULL
+                    FROM outbox.message AS m
+                    WHERE m.destination = due_groups.destination AND m.message_group >= due.name AND m.message_group <= due.name
+                      AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+                    ORDER BY m.message_group, m.id
+                    LIMIT 1)
+                ORDER BY 1
+                LIMIT most
+            ) AS page;
+            unlisted_from := NULL;
+            RETURN;
+        END IF;
+
+        EXIT WHEN n_visits = 2000;
+        PERFORM FROM outbox.group_heads(destination, '{}', lowest_id, first_group, n_visits) HAVING count(*) = n_visits;
+        EXIT WHEN NOT FOUND; -- There are few groups.
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.due_groups IS 'Narrows a row of outbox.bounds for outbox.group_heads: beside many scheduled messages or held groups, it leaves out groups that are held or have nothing due.';
+-- end sql/schema/bookmark_read.sql
 
 -- begin sql/schema/copies.sql
 -- An outbox that may hold another one's messages is paused, until an operator has looked at them.

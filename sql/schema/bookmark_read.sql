@@ -273,30 +273,40 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.group_heads IS 'The first unfinished message of each group from that name on, for a row of outbox.bounds: of the first listed groups by name, and of as many unlisted ones.';
 
--- group_heads visits every group, even one whose only message is due next week. Where that would be a long walk, this function lists
--- the groups of the due messages instead. Reading a due message costs about a tenth of a visit, but one group can have any number of them.
--- So it tries both ways with rising limits, and keeps the first that ends. With 20,000 due messages, it settles for the walk.
+-- group_heads visits every group, even one that is held, or whose only message is due next week. Where that would be a long walk, this
+-- function lists the groups of the due messages instead. Reading a due message costs about a tenth of a visit, but one group can have any
+-- number of them. So it tries both ways with rising limits, and keeps the first that ends. With 20,000 due messages, it settles for the walk.
+--
+-- The messages behind a hold are due, so each of their groups needs a visit anyway. Beside holds, it therefore gives up at 2,500 due
+-- messages, and tries only for the first page of a search.
 --
 -- It relies on the planner settings of the relay's queries.
 CREATE OR REPLACE FUNCTION outbox.due_groups(destination text, INOUT groups jsonb, INOUT unlisted_from bigint, first_group text, most bigint)
 LANGUAGE plpgsql STABLE
 AS $function$
 DECLARE
-    lowest_id CONSTANT bigint := -9223372036854775808;
-    n_visits  integer;
-    names     text[];
+    lowest_id     CONSTANT bigint := -9223372036854775808;
+    n_visits      integer;
+    are_scheduled boolean;
+    are_held      boolean;
+    names         text[];
 BEGIN
     -- With a bookmark, the due part of the index is full of sent messages.
     IF unlisted_from IS DISTINCT FROM lowest_id THEN
         RETURN;
     END IF;
     FOREACH n_visits IN ARRAY '{10, 50, 250, 2000}'::integer[] LOOP
-        PERFORM FROM outbox.message AS m
-        WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
-          AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-        ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-        OFFSET n_visits LIMIT 1;
-        EXIT WHEN NOT FOUND; -- Few messages are scheduled.
+        SELECT (SELECT true FROM outbox.message AS m
+                WHERE m.destination = due_groups.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+                  AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+                OFFSET n_visits LIMIT 1),
+               (SELECT true FROM outbox.message AS m
+                WHERE m.holds_group AND m.destination = due_groups.destination AND first_group = '' AND n_visits < 2000
+                ORDER BY m.message_group
+                OFFSET n_visits LIMIT 1)
+        INTO are_scheduled, are_held;
+        EXIT WHEN are_scheduled IS NULL AND are_held IS NULL;
 
         names := ARRAY(
             SELECT m.message_group
@@ -308,7 +318,20 @@ BEGIN
         IF cardinality(names) < 10 * n_visits THEN
             SELECT coalesce(jsonb_object_agg(page.name, lowest_id), '{}') INTO groups
             FROM (
-                SELECT DISTINCT name COLLATE "C" AS name FROM unnest(names) AS name WHERE name COLLATE "C" >= first_group ORDER BY 1 LIMIT most
+                SELECT due.name
+                FROM (
+                    SELECT DISTINCT name COLLATE "C" AS name FROM unnest(names) AS name WHERE name COLLATE "C" >= first_group ORDER BY 1 OFFSET 0
+                ) AS due
+                -- Held groups would fill the page. A redriven message can precede the dead one, so the group's first message decides.
+                WHERE are_held IS NULL OR (
+                    SELECT m.dead_at IS NULL
+                    FROM outbox.message AS m
+                    WHERE m.destination = due_groups.destination AND m.message_group >= due.name AND m.message_group <= due.name
+                      AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+                    ORDER BY m.message_group, m.id
+                    LIMIT 1)
+                ORDER BY 1
+                LIMIT most
             ) AS page;
             unlisted_from := NULL;
             RETURN;
@@ -320,4 +343,4 @@ BEGIN
     END LOOP;
 END
 $function$;
-COMMENT ON FUNCTION outbox.due_groups IS 'Narrows a row of outbox.bounds for outbox.group_heads: beside many scheduled messages, it leaves out the groups that have nothing due.';
+COMMENT ON FUNCTION outbox.due_groups IS 'Narrows a row of outbox.bounds for outbox.group_heads: beside many scheduled messages or held groups, it leaves out groups that are held or have nothing due.';

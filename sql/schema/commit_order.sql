@@ -137,7 +137,7 @@ BEGIN
     IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
         EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
     END IF;
-    -- Relays record ordered_groups only hourly, so it may be left from one with another target. Each poll updates kept_target.
+    -- Relays record ordered_groups only hourly, so it may be left from one with another target. kept_target changes at once.
     SELECT state.commit_order INTO takes_turns
     FROM outbox.destination AS state
     WHERE state.name = NEW.destination

@@ -24,7 +24,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
-    outbox.has_just_drawn, outbox.move_if_overtaken,
+    outbox.has_just_drawn, outbox.group_index_steps, outbox.move_if_overtaken,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe

@@ -9,6 +9,7 @@ mod crash;
 mod dead_message_in_group;
 mod doorbell;
 mod end_to_end;
+mod ended_holds;
 mod expiry;
 mod fairness;
 pub(crate) mod kept_target;

@@ -6,6 +6,7 @@ mod breaker;
 mod bucket;
 mod expiry;
 mod groups;
+mod holds;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -18,6 +19,7 @@ pub(crate) use breaker::{RequestKind, RunBreaker};
 pub(crate) use bucket::{BucketHealth, UploadPermit};
 pub(crate) use expiry::{Expiry, ExpiryTimes};
 pub(crate) use groups::{BusyGroups, Groups, LostClaimsRange, NOT_SUSPECT, busy_groups};
+use holds::Holds;
 use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy, decide};
 use outbox_store::{Breaker, DueDestination, GroupQuota, Quota, Wanted};
 use tokio::time::Instant;
@@ -46,6 +48,7 @@ pub(crate) struct DestinationState {
     pub(crate) breaker: RunBreaker,
     pub(crate) bucket: BucketHealth,
     pub(crate) expiry: Expiry,
+    pub(crate) holds: Holds,
 }
 
 /// What a run leaves for the next one about one destination.
@@ -96,6 +99,7 @@ impl DestinationState {
             breaker: RunBreaker::new(request_limit.unwrap_or_default(), own_failures),
             bucket,
             expiry: Expiry::default(),
+            holds: Holds::default(),
         }
     }
 
@@ -126,7 +130,9 @@ impl DestinationState {
             // The trial must choose among all groups that are free by then.
             self.groups.forget_free();
         }
+        self.groups.n_held = due.held_groups;
         self.groups.request_search(Instant::now());
+        self.holds.on_scan(due, self.settings.hold_limit(), started);
         self.breaker.on_scan(due, started);
     }
 
@@ -165,6 +171,13 @@ impl DestinationState {
     pub(crate) fn wants_groups(&self, room: Room) -> bool {
         self.claimable().is_some_and(|due| due.has_groups)
             && self.groups.wants_page(self.n_busy_groups_queued(), Instant::now())
+            && self.takes_batch(room)
+    }
+
+    /// Whether the run should look up the groups of this destination's newest messages.
+    pub(crate) fn wants_newest_groups(&self, room: Room) -> bool {
+        self.groups.wants_newest()
+            && self.claimable().is_some_and(|due| due.has_groups)
             && self.takes_batch(room)
     }
 

@@ -78,6 +78,7 @@ impl RunDestinations {
             // It has refused the relay's target since the last scan.
             if known.get(&state.settings.name).is_none() {
                 state.expiry.to_check = None;
+                state.holds.to_check = None;
             }
         }
         for due in due {
@@ -101,6 +102,19 @@ impl RunDestinations {
             self.all.push(DestinationState::new(Arc::clone(settings), carryover));
             self.all.len() - 1
         })
+    }
+
+    /// The destinations whose newest groups to look up.
+    pub(crate) fn wanting_newest_groups(&self, room: Room) -> Vec<String> {
+        let wanting = self.all.iter().filter(|state| state.wants_newest_groups(room));
+        wanting.map(|state| state.settings.name.clone()).collect()
+    }
+
+    pub(crate) fn on_newest_groups(&mut self, asked: &[String], found: &[(String, String)]) {
+        for name in asked {
+            let own = found.iter().filter(|(destination, _)| destination == name);
+            self.all[self.indexes[name]].groups.on_newest(own.map(|(_, group)| group));
+        }
     }
 
     /// Where to look for free groups next, and how many groups of each destination to visit.

@@ -57,6 +57,7 @@
 //!     run/scan.rs      starts a round, with a scan, the result of the last one, or the doorbell's rings
 //!     run/bookmark.rs  when to start and move the bookmark, which keeps queries fast during a long transaction
 //!     run/expire.rs    marks messages dead that are older than their destination's max_age
+//!     run/holds.rs     lets held groups go on, if the settings no longer hold them
 //!     run/extension.rs extends a turn that waits for a slow destination
 //!     run/suspects.rs  the phase for messages whose relays died
 //!   table_check.rs     compares the bookmark with the table, and drops it

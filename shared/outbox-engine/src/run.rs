@@ -6,6 +6,7 @@
 mod bookmark;
 mod expire;
 mod extension;
+mod holds;
 pub(crate) mod scan;
 pub(crate) mod suspects;
 
@@ -54,9 +55,9 @@ pub(crate) struct RunLoop<'a, P, S> {
     /// Until this time, claims go before searches for groups. Each search sets it, by as long as it
     /// took.
     claims_first_until: Instant,
-    /// Until this time, other work goes before a check for expired messages. Each check sets it, by
-    /// as long as it took.
-    expire_at: Instant,
+    /// Until this time, other work goes before a check for expired messages or ended holds. Each
+    /// check sets it, by as long as it took.
+    check_at: Instant,
 }
 
 /// What the loop does next. No step makes two queries at once.
@@ -69,10 +70,14 @@ enum Step {
     HandleRings,
     /// List the groups whose first message is free (`groups.sql`).
     FindGroups,
+    /// List the free groups of the newest messages (`newest_groups.sql`).
+    FindNewestGroups,
     /// Lease messages and queue them (`claim.sql`, `claim_groups.sql`).
     Claim,
     /// Mark expired messages dead (`expire.sql`).
     Expire,
+    /// Let held groups go on (`end_holds.sql`).
+    EndHolds,
     /// Send messages whose relays died, apart from all others.
     Suspects,
     /// Wait for the sender's next result or the doorbell, or until that time.
@@ -105,7 +110,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             forced_scan_at: Some(now),
             rescan_at: now,
             claims_first_until: now,
-            expire_at: now,
+            check_at: now,
         }
     }
 
@@ -130,8 +135,10 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
                 Step::Scan => self.scan().await,
                 Step::HandleRings => self.handle_rings().await,
                 Step::FindGroups => self.find_groups().await,
+                Step::FindNewestGroups => self.find_newest_groups().await,
                 Step::Claim => self.claim().await,
                 Step::Expire => self.expire_oldest().await,
+                Step::EndHolds => self.end_holds().await,
                 Step::Suspects => self.send_suspects().await,
                 Step::Wait(until) => {
                     self.wait(until).await;
@@ -209,8 +216,11 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         let can_claim = self.sender.destinations.any(|state| state.wants_claim(room));
         let can_find_groups = self.sender.destinations.any(|state| state.wants_groups(room));
         let can_expire = self.sender.destinations.any(|state| state.expiry.to_check.is_some());
-        let has_work = can_claim || can_find_groups || can_expire;
-        let can_only_expire = can_expire && !can_claim && !can_find_groups;
+        let can_find_newest = self.sender.destinations.any(|state| state.wants_newest_groups(room));
+        let can_end_holds = self.sender.destinations.any(|state| state.holds.to_check.is_some());
+        let can_check = can_expire || can_end_holds;
+        let can_send = can_claim || can_find_groups || can_find_newest;
+        let has_work = can_send || can_check;
 
         if now >= self.suspects.check_at {
             // An ordinary claim leaves suspects out. If this came later, a run that always has work
@@ -227,10 +237,13 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             // During a backlog, a round never ends. Only a scan finds the other destinations, and
             // the messages that committed late with a lower id.
             Step::Scan
-        } else if can_only_expire || (can_expire && now >= self.expire_at) {
+        } else if can_check && (!can_send || now >= self.check_at) {
             // A destination claims nothing until its expired messages are dead. They can be
-            // millions, so other work gets as much time as each check took.
-            Step::Expire
+            // millions, and so can holds. So other work gets as much time as each check took.
+            if can_end_holds { Step::EndHolds } else { Step::Expire }
+        } else if can_find_newest {
+            // Beside many held groups, a new message would otherwise wait for the search.
+            Step::FindNewestGroups
         } else if can_find_groups {
             // Claims come last, because a backlog without groups always has something to claim, and
             // no group would ever be found.
@@ -282,7 +295,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
     }
 
     /// Sums the run's state up for [`Pace::next`]. `has_work` says whether a claim, a search or a
-    /// check for expired messages could start now.
+    /// check for expired messages or ended holds could start now.
     fn pace_input(&self, has_work: bool) -> PaceInput {
         let Sender { destinations, needs_rescan, table_check, .. } = &self.sender;
         let unscanned = if !needs_rescan && !has_work {
@@ -322,6 +335,16 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         let (from, limit) = self.sender.destinations.next_group_pages(room);
         let pages = self.query(self.context.store.free_groups(&from, limit)).await?;
         self.sender.destinations.on_group_pages(&from, limit, pages);
+        self.pace.on_query(Instant::now());
+        self.claims_first_until = Instant::now() + started.elapsed();
+        Ok(())
+    }
+
+    async fn find_newest_groups(&mut self) -> Result<(), Error> {
+        let started = Instant::now();
+        let names = self.sender.destinations.wanting_newest_groups(self.sender.room());
+        let found = self.query(self.context.store.newest_groups(&names)).await?;
+        self.sender.destinations.on_newest_groups(&names, &found);
         self.pace.on_query(Instant::now());
         self.claims_first_until = Instant::now() + started.elapsed();
         Ok(())

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
-    Candidates, Claim, EndedRun, Error, FailedRequests, GroupPages, GroupsFrom, Listener, Marks,
-    Outlook, RefusedTarget, Ring, Scan, Store, TableCheck, Tally, Terms, Wanted,
+    Candidates, Claim, EndedHolds, EndedRun, Error, FailedRequests, GroupPages, GroupsFrom,
+    Listener, Marks, Outlook, RefusedTarget, Ring, Scan, Store, TableCheck, Tally, Terms, Wanted,
 };
 use uuid::Uuid;
 
@@ -50,6 +50,11 @@ pub(crate) trait RelayStore: Send + Sync {
         n_groups: u32,
     ) -> impl Future<Output = StoreResult<GroupPages>> + Send;
 
+    fn newest_groups(
+        &self,
+        destinations: &[String],
+    ) -> impl Future<Output = StoreResult<Vec<(String, String)>>> + Send;
+
     fn claim(
         &self,
         wanted: &Wanted,
@@ -62,6 +67,13 @@ pub(crate) trait RelayStore: Send + Sync {
         max_ages: &[(String, Duration)],
         candidates: Candidates<'_>,
     ) -> impl Future<Output = StoreResult<Vec<(i64, String)>>> + Send;
+
+    fn end_holds(
+        &self,
+        destination: &str,
+        limit: Duration,
+        first_group: &str,
+    ) -> impl Future<Output = StoreResult<EndedHolds>> + Send;
 
     fn isolate(&self, token: ClaimToken, id: i64) -> impl Future<Output = StoreResult<()>> + Send;
 
@@ -154,7 +166,9 @@ impl RelayStore for Store {
         outlook() -> (Outlook, Vec<RefusedTarget>);
         scan() -> Scan;
         free_groups(from: &[GroupsFrom], n_groups: u32) -> GroupPages;
+        newest_groups(destinations: &[String]) -> Vec<(String, String)>;
         expire(max_ages: &[(String, Duration)], candidates: Candidates<'_>) -> Vec<(i64, String)>;
+        end_holds(destination: &str, limit: Duration, first_group: &str) -> EndedHolds;
         isolate(token: ClaimToken, id: i64) -> ();
         mark(token: ClaimToken, marks: &Marks) -> Tally;
         unlocked(marks: &Marks) -> HashSet<i64>;

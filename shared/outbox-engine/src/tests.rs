@@ -10,6 +10,7 @@ mod database_trouble;
 mod doorbell;
 mod expiry;
 mod fairness;
+mod held_groups;
 mod large_messages;
 mod logs;
 mod marks;

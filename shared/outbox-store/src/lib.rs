@@ -70,6 +70,7 @@ pub use relay::due::{Breaker, DueDestination, Scan};
 pub use relay::expire::Candidates;
 pub use relay::figures::Figures;
 pub use relay::groups::{GroupPage, GroupPages, GroupsFrom, Visited};
+pub use relay::holds::EndedHolds;
 pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};
 pub use relay::plans::Plan;

@@ -11,6 +11,7 @@ pub(crate) mod due;
 pub(crate) mod expire;
 pub(crate) mod figures;
 pub(crate) mod groups;
+pub(crate) mod holds;
 pub(crate) mod mark;
 pub(crate) mod not_sent;
 pub(crate) mod plans;

@@ -1,6 +1,6 @@
 //! The store: a pool, and the schema that its statements are for.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
@@ -49,6 +49,8 @@ pub struct Store {
     pub(crate) adopted: Arc<Mutex<Option<(SystemTime, Observation)>>>,
     /// The destinations whose groups are unordered. See [`Store::for_destinations`].
     pub(crate) unordered: Arc<BTreeSet<String>>,
+    /// The destinations whose holds end, each with that age in seconds. See [`Store::for_destinations`].
+    pub(crate) hold_limits: Arc<BTreeMap<String, i64>>,
     /// See [`Store::for_destinations`].
     pub(crate) own_targets: Arc<OwnTargets>,
     /// See [`Store::with_poller`].
@@ -81,6 +83,7 @@ impl Store {
             source: None,
             adopted: Arc::default(),
             unordered: Arc::default(),
+            hold_limits: Arc::default(),
             own_targets: Arc::default(),
             poller: Arc::default(),
             canceller: None,

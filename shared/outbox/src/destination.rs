@@ -53,7 +53,7 @@ pub enum OnDead {
     /// It goes on without that message.
     Continue,
     /// It waits until a person redrives or discards the message, or lets the group go on without
-    /// it.
+    /// it. With a `max_age`, it waits only until the message has that age.
     Hold,
 }
 
@@ -85,6 +85,13 @@ impl Destination {
     /// `batch_groups`, it may only where nothing depends on their order.
     pub fn batches_groups(&self) -> bool {
         self.batch_groups || !self.depends_on_order()
+    }
+
+    /// The age at which a dead message stops holding its group. It is zero if groups don't wait for
+    /// dead messages, and `None` if only an operator ends a hold.
+    pub fn hold_limit(&self) -> Option<Duration> {
+        let holds = self.ordered_groups && self.on_dead == OnDead::Hold;
+        if holds { self.max_age } else { Some(Duration::ZERO) }
     }
 
     pub(crate) fn depends_on_order(&self) -> bool {

@@ -229,6 +229,8 @@ pub enum ChangeKind {
     Dead,
     /// It became dead because of its age.
     Expired,
+    /// It stopped holding its group, and stays dead.
+    HoldEnded,
     /// Its payload and headers were removed.
     Erased,
     /// A dead message became pending again.

@@ -14,6 +14,7 @@ mod aged;
 mod backlog;
 mod blocked;
 mod failing;
+mod held;
 mod history;
 mod million_rows;
 mod open_snapshot;
@@ -117,7 +118,9 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
         ),
         ("claimable_unordered", vec!["ARRAY['orders'], 100".to_owned()]),
         ("next_wake_unordered", vec!["ARRAY['orders'], 0, 0".to_owned()]),
-        ("end_holds", vec!["ARRAY['orders']".to_owned()]),
+        ("next_wake_hold_ends", vec!["ARRAY['orders'], 0, 0, ARRAY[600]".to_owned()]),
+        ("end_holds", vec!["ARRAY['orders'], ARRAY[600], '', 100".to_owned()]),
+        ("newest_groups", vec!["ARRAY['orders']".to_owned()]),
         ("groups", vec!["ARRAY['orders'], ARRAY[''], 100, false".to_owned()]),
         ("mark_dispatched", vec![format!("{TOKEN}, {ids}, ARRAY['a', 'b']")]),
         (
@@ -211,6 +214,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("rows_to_save", vec![format!("{ids}, {FILTERS}, true, false, 1000")]),
         ("discard_saved_dead", vec![format!("{ids}, {ids}, 'test', '{{}}', 'test'")]),
         ("discard_saved_pending", vec![format!("{ids}, {ids}, 'test', '{{}}', 'test', true")]),
+        ("accept_target", vec!["'orders', 'arn', 'test', 'test', 'never', 1000".to_owned()]),
         ("resume_group", vec!["'orders', 'g', 'test', 'test'".to_owned()]),
         (
             "list",

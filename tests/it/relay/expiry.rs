@@ -99,7 +99,8 @@ async fn messages_expire_behind_a_pause_an_open_breaker_and_a_held_group() {
     for obstacle in [
         "INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('orders', now(), 'me')",
         "INSERT INTO outbox.destination (name, breaker_opened_at, probe_at) VALUES ('orders', now(), now() + interval '1 day')",
-        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true WHERE id = 1",
+        // It was redriven a moment ago, so it is young enough to hold its group.
+        "UPDATE outbox.message SET available_at = now(), dead_at = now(), dead_reason = 'refused', holds_group = true WHERE id = 1",
     ] {
         let scene = Scene::new().await;
         scene.db.insert(2, "'orders'", "'g'").await;

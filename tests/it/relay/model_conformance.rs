@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::operations::redrive::{apply, redrive, with_ids};
 use crate::relay::claim::{ids, quota};
 
-const N_HISTORIES: u64 = 56;
+const N_HISTORIES: u64 = 63;
 const FAULTS: Faults = Faults {
     crashes: 2,
     stalls: 2,
@@ -31,7 +31,7 @@ const A: Message = Message::of_group(1);
 const B: Message = Message::of_group(2);
 const POISON: Message = A.poisonous();
 const ALONE: Message = Message::ALONE;
-const OUTBOXES: [Outbox; 8] = [
+const OUTBOXES: [Outbox; 9] = [
     Outbox { faults: FAULTS, ..Outbox::of(&[A, A, A]) },
     Outbox { faults: FAULTS, batch_size: 3, n_relays: 3, ..Outbox::of(&[A, B, A]) },
     Outbox { faults: FAULTS, ..Outbox::of(&[POISON, A, A]) },
@@ -40,6 +40,7 @@ const OUTBOXES: [Outbox; 8] = [
     Outbox { faults: FAULTS, missing: Some(1), ..Outbox::of(&[A, B, A]) },
     Outbox { faults: AGING, holds_group: true, batch_size: 3, ..Outbox::of(&[A, A, A]) },
     Outbox { faults: AGING, ..Outbox::of(&[A, ALONE, A]) },
+    Outbox { faults: AGING, holds_group: true, ..Outbox::of(&[POISON, POISON, A]) },
 ];
 
 /// A model and a database that must stay in the same state.
@@ -86,6 +87,7 @@ impl Pair<'_> {
             Step::CheckAges(relay) => {
                 self.check_ages(self.tokens[&relay], &self.world.too_old_at_claim(relay)).await;
             }
+            Step::EndHolds => _ = self.store.end_holds("orders", MAX_AGE, "").await.unwrap(),
             // These steps don't touch the database.
             Step::RollBack(_)
             | Step::Send(..)

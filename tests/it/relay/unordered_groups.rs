@@ -29,6 +29,8 @@ struct Rig {
     /// Has only the relay's privileges.
     store: Store,
     is_ordered: bool,
+    /// The option `on_dead` of `orders`.
+    on_dead: &'static str,
 }
 
 impl Rig {
@@ -38,13 +40,13 @@ impl Rig {
 
     async fn on(db: Database) -> Self {
         let store = db.store_as(&db.url_as("outbox_relay").await);
-        Self { db, endpoint: Endpoint::start(), store, is_ordered: false }
+        Self { db, endpoint: Endpoint::start(), store, is_ordered: false, on_dead: "continue" }
     }
 
     fn destinations(&self) -> Destinations {
         let all = json!({
             "jobs": { "target": self.endpoint.queue_url("jobs"), "fair": true, "ordered_groups": self.is_ordered.then_some(true) },
-            "orders": { "target": self.endpoint.queue_url("orders"), "fair": true, "ordered_groups": true },
+            "orders": { "target": self.endpoint.queue_url("orders"), "fair": true, "ordered_groups": true, "on_dead": self.on_dead },
         });
         Destinations::from_json(&all.to_string()).unwrap()
     }
@@ -89,7 +91,7 @@ const HOLDING: &str = "dead_at = now(), dead_reason = 'refused', holds_group = t
 
 #[tokio::test]
 async fn a_waiting_message_holds_back_its_group_only_where_groups_are_ordered() {
-    let rig = Rig::new().await;
+    let rig = Rig { on_dead: "hold", ..Rig::new().await };
     for state in [DELAYED, RETRYING, LEASED, HOLDING] {
         rig.db.run("TRUNCATE outbox.message RESTART IDENTITY").await;
         rig.db.insert(2, "'orders'", "'tenant'").await;
@@ -227,6 +229,8 @@ async fn all_due_messages_of_a_group_count_towards_extra_relays() {
 #[tokio::test]
 async fn due_messages_overtake_a_delayed_one_even_behind_the_bookmark() {
     let rig = Rig::on(undisturbed_database().await).await;
+    // Once the groups are known to be unordered, the late commit keeps its id.
+    assert!(rig.store.record_targets(&rig.destinations()).await.unwrap());
     rig.db.insert(2, "'jobs'", "'tenant'").await;
     rig.set(DELAYED, "true").await;
     let late = rig.db.connect().await;

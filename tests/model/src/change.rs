@@ -62,6 +62,7 @@ impl World {
                 self.rows[id].is_too_old = true;
             }
             Step::ExpiryScan(id) => self.mark_expired(id),
+            Step::EndHolds => self.end_holds(outbox),
             Step::CheckAges(relay) => self.check_ages(outbox, relay),
         }
     }

@@ -1,4 +1,4 @@
-//! Messages that pass their `max_age`, as `expire.sql` marks them.
+//! Messages that pass their `max_age`, as `expire.sql` and `end_holds.sql` treat them.
 
 use crate::scenario::Outbox;
 use crate::world::{End, Holder, Lease, Progress, Row, World};
@@ -9,6 +9,11 @@ impl Row {
         let is_held_by_caller = caller.is_some() && self.holder == caller;
         self.is_too_old && self.end.is_none() && (self.lease != Lease::Running || is_held_by_caller)
     }
+
+    /// Whether `end_holds.sql` lets its group go on.
+    pub(crate) fn holds_too_long(&self) -> bool {
+        self.is_too_old && self.end == Some(End::Dead { holds_group: true })
+    }
 }
 
 impl World {
@@ -18,6 +23,15 @@ impl World {
         (row.holder, row.lease) = (None, Lease::None);
         row.end = Some(End::Dead { holds_group: false });
         self.unblock_group(id);
+    }
+
+    pub(crate) fn end_holds(&mut self, outbox: &Outbox) {
+        for id in outbox.ids() {
+            if self.rows[id].holds_too_long() {
+                self.rows[id].end = Some(End::Dead { holds_group: false });
+                self.unblock_group(id);
+            }
+        }
     }
 
     /// Takes the expired messages out of a new claim, and queues the rest.

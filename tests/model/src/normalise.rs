@@ -37,7 +37,7 @@ impl World {
             (row.holder, row.lease) = (None, Lease::None);
         }
         if row.end.is_some() {
-            (row.attempts, row.n_faults, row.is_too_old) = (0, 0, false);
+            (row.attempts, row.n_faults, row.is_too_old) = (0, 0, row.holds_too_long());
         }
         // All counts from `max_attempts` on are equivalent.
         row.n_faults = row.n_faults.min(u8::try_from(outbox.max_attempts).unwrap_or(u8::MAX));

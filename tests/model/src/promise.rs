@@ -41,7 +41,7 @@ impl World {
     }
 
     /// Whether every transaction has ended, and each committed message is accepted and marked,
-    /// dead, or held behind a dead message.
+    /// dead, or held behind a dead message that has not passed its `max_age`.
     pub(crate) fn is_settled(&self, outbox: &Outbox) -> bool {
         outbox.ids().all(|id| {
             let row = &self.rows[id];
@@ -51,7 +51,8 @@ impl World {
                 (_, Some(End::Dispatched)) => row.is_accepted,
                 (_, None) => {
                     let held_by = Some(End::Dead { holds_group: true });
-                    outbox.before(id).any(|other| self.rows[other].end == held_by)
+                    let mut before = outbox.before(id).map(|other| &self.rows[other]);
+                    before.any(|other| other.end == held_by && !other.is_too_old)
                 }
             }
         })

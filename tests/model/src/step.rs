@@ -1,7 +1,7 @@
 //! The steps of the model, and when each is possible.
 
 use crate::scenario::{Mutation, Outbox};
-use crate::world::{Answer, Holder, Lease, Progress, Relay, Transaction, World};
+use crate::world::{Answer, Holder, Lease, Progress, Relay, Row, Transaction, World};
 
 /// One atomic action. Relays and messages are identified by their indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,6 +48,8 @@ pub enum Step {
     ExpiryScan(usize),
     /// This relay has the database check the messages that were too old at its claim.
     CheckAges(usize),
+    /// A relay ends the holds whose dead messages have passed their `max_age`.
+    EndHolds,
 }
 
 impl Step {
@@ -63,6 +65,7 @@ impl Step {
             | Self::Mark(_)
             | Self::Expire(_)
             | Self::CheckAges(_)
+            | Self::EndHolds
             | Self::Due(_) => true,
             Self::RefuseEntry(..)
             | Self::RefuseRequest(..)
@@ -101,6 +104,9 @@ impl World {
     }
 
     fn steps_of_rows(&self, outbox: &Outbox, steps: &mut Vec<Step>) {
+        if self.rows.iter().any(Row::holds_too_long) {
+            steps.push(Step::EndHolds);
+        }
         for id in outbox.ids() {
             let row = &self.rows[id];
             if row.transaction == Transaction::Open {
@@ -109,8 +115,7 @@ impl World {
             if row.waits {
                 steps.push(Step::Due(id));
             }
-            let is_pending = row.transaction == Transaction::Committed && row.end.is_none();
-            if is_pending && !row.is_too_old && self.faults.agings > 0 {
+            if row.is_unfinished() && !row.is_too_old && self.faults.agings > 0 {
                 steps.push(Step::Age(id));
             }
             if row.can_expire(None) {

@@ -3,6 +3,9 @@
 //! A search reads all groups by name, page by page, so that none is left out. A group is
 //! *busy* if its claim got all that it asked for. It is then claimed again without a search.
 //!
+//! Many held groups make a search slow. The groups of the newest messages are then also looked up
+//! directly: after each scan or ring, and between the pages of a search.
+//!
 //! The order within a group does not depend on this file: `claim_groups.sql` and
 //! [`outbox::Packer`] keep it.
 
@@ -40,6 +43,9 @@ const DELAY_PER_BUSY_GROUP: Duration = Duration::from_millis(2);
 const BACKLOG_DEPTH: usize = 5;
 const ENOUGH_GROUPS: usize = 100;
 
+/// Fewer held groups delay a search by less than three milliseconds.
+const MANY_HELD: i64 = 250;
+
 /// The busy groups of a claim, by destination.
 pub(crate) type BusyGroups = HashMap<String, Vec<String>>;
 
@@ -59,6 +65,12 @@ pub(crate) struct Groups {
     retrying: IndexSet<String>,
     /// Groups whose first message is a suspect, with its lost claims.
     suspects: BTreeMap<String, i32>,
+    /// The held groups that the last scan counted.
+    pub(crate) n_held: i64,
+    wants_newest: bool,
+    /// Whether the newest groups were looked up since the last page. A steady stream of them must
+    /// not keep the search from the other groups.
+    is_page_owed: bool,
     wants_search: bool,
     n_visited: u32,
     has_found: bool,
@@ -85,6 +97,7 @@ impl Groups {
     pub(crate) fn request_search(&mut self, now: Instant) {
         let is_delayed = self.delayed_until.is_some_and(|until| now < until);
         self.wants_search |= self.position.is_empty() && !is_delayed;
+        self.wants_newest = self.n_held >= MANY_HELD;
     }
 
     /// Applies marks that have freed groups. These busy groups can be claimed again without a
@@ -105,7 +118,7 @@ impl Groups {
 
     /// Leaves the groups that marks have freed meanwhile to the search after the next scan.
     pub(crate) fn wait_for_scan(&mut self) {
-        if self.wants_search && self.position.is_empty() {
+        if self.wants_search && self.position.is_empty() && !self.is_page_owed {
             self.wants_search = false;
             self.may_have_more = true;
             self.delayed_until = None; // Or that scan would start no search.
@@ -150,6 +163,19 @@ impl Groups {
         self.position.clone()
     }
 
+    /// Whether to look up the groups of the newest messages now. That takes turns with the pages.
+    pub(crate) fn wants_newest(&self) -> bool {
+        let is_searching = self.wants_search || !self.position.is_empty();
+        self.wants_newest && !(is_searching && self.is_page_owed)
+    }
+
+    /// Takes the free groups of the newest messages.
+    pub(crate) fn on_newest<'a>(&mut self, groups: impl Iterator<Item = &'a String>) {
+        self.found.extend(groups.filter(|&group| !self.busy.contains(group)).cloned());
+        self.wants_newest = false;
+        self.is_page_owed = true;
+    }
+
     /// Takes the free groups of a page, for which the query was allowed `limit` groups.
     pub(crate) fn on_page(&mut self, page: GroupPage, limit: u32, now: Instant) {
         let GroupPage { n_visited, last_group, mut free, retrying } = page;
@@ -166,6 +192,9 @@ impl Groups {
         self.suspects.retain(|name, _| *name < self.position || (is_full && *name > last_group));
         // This is the next possible name, because text in Postgres has no U+0000.
         self.position = if is_full { format!("{last_group}\u{1}") } else { String::new() };
+
+        self.wants_newest |= is_full && self.n_held >= MANY_HELD;
+        self.is_page_owed = false;
 
         fastrand::shuffle(&mut free);
         for (group, lost_claims) in free {

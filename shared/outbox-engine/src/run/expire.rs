@@ -51,7 +51,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
             }
         }
         self.pace.on_query(now);
-        self.expire_at = now + (now - started);
+        self.check_at = now + (now - started);
         Ok(())
     }
 

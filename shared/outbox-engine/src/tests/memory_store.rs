@@ -9,8 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use outbox::{Destinations, Mark};
 use outbox_store::{
-    Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupPage, GroupPages,
-    GroupsFrom, Marks, Outlook, RefusedTarget, Ring, Scan, TableCheck, Tally, Terms, Wanted,
+    Bookmark, Candidates, Claim, EndedHolds, EndedRun, Error, FailedRequests, GroupPage,
+    GroupPages, GroupsFrom, Marks, Outlook, RefusedTarget, Ring, Scan, TableCheck, Tally, Terms,
+    Wanted,
 };
 
 use super::memory_doorbell::{MemoryDoorbell, MemoryListener};
@@ -31,8 +32,10 @@ pub(super) enum StoreQuery {
     CheckTable,
     CheckPart,
     Scan,
+    NewestGroups,
     Claim,
     Expire,
+    EndHolds,
     Isolate,
     /// A mark with at least one result.
     Mark,
@@ -88,6 +91,8 @@ pub(super) struct Tables {
     pub(super) rows: BTreeMap<i64, MemoryRow>,
     ids: BTreeMap<String, claims::IdsByGroup>,
     pub(super) n_group_visits: usize,
+    /// The held groups that a scan reports. No hold ever ends.
+    pub(super) n_held_groups: i64,
     /// The rows of `outbox.run`: the report and the error code.
     pub(super) runs: Vec<(FullReport, Option<String>)>,
     pub(super) queries: Vec<StoreQuery>,
@@ -405,6 +410,14 @@ impl RelayStore for MemoryStore {
             pages
         })
         .await
+    }
+
+    async fn newest_groups(&self, names: &[String]) -> StoreResult<Vec<(String, String)>> {
+        self.answer(StoreQuery::NewestGroups, |tables| tables.newest_groups(names)).await
+    }
+
+    async fn end_holds(&self, _: &str, _: Duration, _: &str) -> StoreResult<EndedHolds> {
+        self.answer(StoreQuery::EndHolds, |_| EndedHolds::default()).await
     }
 
     async fn claim(

@@ -39,7 +39,7 @@ pub(super) fn judge(message: &MessageState, status: Option<&Status>) -> (Vec<Str
             let mut waits = vec![format!("an operator to {task}")];
 
             if let (true, Some(group)) = (message.holds_group, &message.message_group) {
-                waits.push("until then it blocks the rest of its group".to_owned());
+                waits.push("for now it blocks the rest of its group".to_owned());
                 next.push(resume_group(&message.destination, group).to_string());
             }
             (waits, next)

@@ -59,8 +59,8 @@ struct PageRow {
 impl Store {
     /// Visits up to `n_groups` groups of each destination in order of name, and returns which can
     /// be claimed. Another relay may still claim them first. Each group costs about 10
-    /// microseconds, however many messages wait in it. Beside many scheduled messages, it may leave
-    /// out the groups that have nothing due.
+    /// microseconds, however many messages wait in it. Beside many scheduled messages or held
+    /// groups, it may leave out the groups that are held or have nothing due.
     pub async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> Result<Vec<Visited>, Error> {
         Ok(Vec::from_rows(self.visit_groups(from, n_groups, true).await?))
     }
@@ -87,6 +87,16 @@ impl Store {
             page.free.extend(lost_claims.map(|lost| (message_group, lost)));
         }
         Ok(pages)
+    }
+
+    /// Returns the destination and name of some free groups that have a new message. Its cost
+    /// doesn't depend on the number of groups.
+    pub async fn newest_groups(
+        &self,
+        destinations: &[String],
+    ) -> Result<Vec<(String, String)>, Error> {
+        let [rows] = self.prepared([sql!("newest_groups.sql", destinations)]).await?;
+        Ok(Vec::from_rows(rows))
     }
 
     async fn visit_groups(

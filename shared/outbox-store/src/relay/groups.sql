@@ -4,7 +4,7 @@
 --   $2 text[]  of each the group to start at, in order of their names; the empty text for the first
 --   $3 integer most groups to visit of each destination
 --   $4 boolean whether to return the groups that can't be claimed; the last one visited comes in any case
--- It may leave out groups that have no due message.
+-- It may leave out groups that are held, or have no due message.
 -- Returns destination, message_group, lost_claims, retry_at and n_visited, in no order:
 --   lost_claims  as in claim.sql, or NULL if the head can't be claimed
 --   retry_at     when a head that can be claimed, and has failed before, became due again, in seconds since 1970; else NULL

@@ -27,7 +27,8 @@ marked AS (
             FROM jsonb_to_record((SELECT by_id FROM outcomes) -> m.id::text)
                 AS outcome (reason text, error_code text, error text, holds_group boolean)
         ),
-        first_due_at = NULL, -- A redrive restarts the age.
+        -- end_holds.sql goes by the age, which would otherwise restart with first_failed_at.
+        first_due_at = CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at) ELSE m.first_due_at END,
         dead_at = coalesce(m.dead_at, now()),
         first_failed_at = coalesce(m.first_failed_at, now())
     WHERE m.id = ANY ($2)

@@ -7,7 +7,7 @@
 -- if a wake on its way comes in time. Forgets the wakes that have arrived.
 -- Uses message_fresh_idx, message_scheduled_idx, message_age_idx and message_group_idx, a limited number of steps for each destination.
 --
--- next_wake_unordered.sql has other lines for the sections `forgotten` and `waiting`.
+-- next_wake_unordered.sql and next_wake_hold_ends.sql have other lines for the sections `forgotten` and `waiting`.
 WITH
 -- begin forgotten
 forgotten AS (

@@ -10,6 +10,7 @@ use outbox::Destinations;
 use serde::{Deserialize, Serialize};
 use tokio_postgres::Row;
 
+use super::holds::{HOLDS_PER_PAGE, hold_limits};
 use super::poll::PollWay;
 use super::unordered::unordered_names;
 use crate::error::Error;
@@ -122,7 +123,7 @@ impl Store {
     }
 
     /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also
-    /// confirms the places for large bodies, and ends the holds on unordered groups. Returns
+    /// confirms the places for large bodies, and ends a page of holds that are over. Returns
     /// `false` if it skipped a locked destination, or the database takes no writes.
     pub async fn record_targets(&self, destinations: &Destinations) -> Result<bool, Error> {
         let (names, targets): (Vec<&str>, Vec<&str>) =
@@ -139,10 +140,12 @@ impl Store {
             distinct_places.into_iter().map(|place| [param(&"bodies"), param(place)]).collect();
         let record_place = include_str!("../identity/record_place.sql");
         let record_targets = sql!("record_targets.sql", names, targets, places, unordered);
-        let end_holds = sql!("end_holds.sql", unordered);
+        // A run checks the holds only of destinations with due messages, but status shows them all.
+        let (limited, limits): (Vec<&str>, Vec<i64>) = hold_limits(destinations).unzip();
+        let end_holds = sql!("end_holds.sql", limited, limits, "", HOLDS_PER_PAGE);
         let mut statements: Vec<_> = of_places.iter().map(|it| (record_place, &it[..])).collect();
         statements.push(record_targets);
-        if !unordered.is_empty() {
+        if !limited.is_empty() {
             statements.push(end_holds);
         }
 

@@ -12,6 +12,7 @@ use std::sync::{Arc, LazyLock};
 
 use outbox::Destinations;
 
+use super::holds::hold_limits;
 use super::targets::OwnTargets;
 use crate::statement::marks::with_variant;
 use crate::store::Store;
@@ -29,12 +30,15 @@ pub(crate) static NEXT_WAKE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
 
 impl Store {
     /// The same store for a relay with these settings. Without this call, it counts messages and
-    /// plans wakes as if every group were ordered, and its polls check no target.
+    /// plans wakes as if every group were ordered and no hold ended, and its polls check no
+    /// target.
     #[must_use]
     pub fn for_destinations(self, destinations: &Destinations) -> Self {
         let unordered = unordered_names(destinations).map(str::to_owned).collect();
+        let limits = hold_limits(destinations).map(|(name, limit)| (name.to_owned(), limit));
+        let hold_limits = Arc::new(limits.collect());
         let own_targets = Arc::new(OwnTargets::of(destinations));
-        Self { unordered: Arc::new(unordered), own_targets, ..self }
+        Self { unordered: Arc::new(unordered), hold_limits, own_targets, ..self }
     }
 
     /// Splits destinations into those with ordered groups and those with unordered ones.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::holds::NEXT_WAKE_HOLD_ENDS;
 use super::unordered::NEXT_WAKE_UNORDERED;
 use crate::connection::pooled::IfAbandoned;
 use crate::error::Error;
@@ -35,12 +36,19 @@ impl Store {
 
         let arrived = arrived.unwrap_or(0);
         let wait_seconds = (1_i64 << n_futile.min(13)) / 8;
-        let (_, unordered) = self.split_by_order(destinations);
+        let (ordered, unordered) = self.split_by_order(destinations);
+        let with_limit = |name| Some((name, *self.hold_limits.get(name)?));
+        let (limited, limits): (Vec<&str>, Vec<i64>) =
+            ordered.into_iter().filter_map(with_limit).unzip();
         let of_all = sql!("next_wake.sql", destinations, arrived, wait_seconds);
         let of_unordered = params![unordered, arrived, wait_seconds];
+        let of_holds = params![limited, arrived, wait_seconds, limits];
         let mut statements = vec![of_all];
         if !unordered.is_empty() {
             statements.push((&NEXT_WAKE_UNORDERED, of_unordered));
+        }
+        if !limited.is_empty() {
+            statements.push((&NEXT_WAKE_HOLD_ENDS, of_holds));
         }
 
         let answers = self.prepared_all(&statements, IfAbandoned::Cancel).await?;

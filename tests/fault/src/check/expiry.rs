@@ -1,5 +1,5 @@
-//! Checks that only messages past their `max_age` expired, and that no relay sent a message that
-//! was too old at its claim.
+//! Checks that only messages past their `max_age` expired or stopped holding their group, and that
+//! no relay sent a message that was too old at its claim.
 //!
 //! A fault can delay a request for any time, so its arrival proves nothing.
 
@@ -24,8 +24,12 @@ pub(super) fn check(
         let earliest_end = max_age.map(|age| message.enqueued_at + age);
         let committed_at = history.bookings.get(&message.transaction);
         let latest_end = max_age.zip(committed_at).map(|(age, at)| at + age);
-        let problem = if expired.is_some_and(|it| earliest_end.is_none_or(|end| it.at < end)) {
+        let is_early = |it: &&Change| earliest_end.is_none_or(|end| it.at < end);
+        let hold_ended = trace.changes.iter().find(|change| change.kind == ChangeKind::HoldEnded);
+        let problem = if expired.is_some_and(is_early) {
             "expired too early"
+        } else if hold_ended.is_some_and(is_early) {
+            "stopped holding its group too early"
         } else if latest_end.is_some_and(|end| was_sent_after(trace, end)) {
             "sent, though it was too old when it was claimed"
         } else {

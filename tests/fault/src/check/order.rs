@@ -9,7 +9,7 @@
 //! - those that Postgres committed before it, if the destination has commit order.
 //!
 //! That holds for FIFO targets, and for destinations that hold a group at a dead message. There are
-//! three exceptions. A message that was ever dead may be late, unless its group is held. With
+//! three exceptions. A message that was ever dead may be late, unless it held its group. With
 //! `batch_groups`, a message may pass one that stood before it in the same request and was refused
 //! there. A message that expired never holds its group, so its delayed request may be late.
 
@@ -36,7 +36,8 @@ pub(super) fn check(
             continue;
         };
         members.retain(|trace| destination.holds_group || !trace.has(ChangeKind::Dead));
-        members.retain(|trace| !trace.has(ChangeKind::Expired));
+        members
+            .retain(|trace| !trace.has(ChangeKind::Expired) && !trace.has(ChangeKind::HoldEnded));
         members.sort_by_key(|trace| trace.first_receipt());
         let early = Early::in_group(history, destination, &members);
         findings.overtaking += early.allowed.len();

@@ -265,6 +265,7 @@ fn change_kind(text: &str) -> anyhow::Result<ChangeKind> {
         "dispatched" => ChangeKind::Dispatched,
         "dead" => ChangeKind::Dead,
         "expired" => ChangeKind::Expired,
+        "hold_ended" => ChangeKind::HoldEnded,
         "erased" => ChangeKind::Erased,
         "redriven" => ChangeKind::Redriven,
         "undispatched" => ChangeKind::Undispatched,

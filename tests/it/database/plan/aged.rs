@@ -50,6 +50,7 @@ fn regular_queries() -> Vec<(&'static str, String)> {
         ("expire", format!("{both}, ARRAY[60, 60], 500, NULL, '{{}}'")),
         ("next_wake", format!("{both}, 0, 0")),
         ("next_wake_unordered", format!("{both}, 0, 0")),
+        ("end_holds", "ARRAY['held'], ARRAY[864000], '', 100".to_owned()),
         ("purge_window", "1000, 0, 100, '{}'".to_owned()),
         ("purge", "1000, 0, 100, '{}'".to_owned()),
         ("destination_status", "100000, 100".to_owned()),

@@ -97,7 +97,7 @@ async fn a_search_counts_the_blocked_groups_and_fetches_only_the_last_name() {
     let db = Database::fresh().await;
     db.insert(200, "'orders'", "'g' || i + 100").await;
     db.run(
-        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect', holds_group = true
+        "UPDATE outbox.message SET first_failed_at = now(), available_at = now() + interval '1 hour'
          WHERE message_group NOT IN ('g107', 'g300')",
     )
     .await;

@@ -30,9 +30,11 @@ impl Query {
         Self { name, sql, params: params(&path), path }
     }
 
-    /// The statement as the product runs it. `NAME_unordered.sql` is a variant of `NAME.sql`.
+    /// The statement as the product runs it. `NAME_unordered.sql` and `NAME_hold_ends.sql` are
+    /// variants of `NAME.sql`.
     pub(crate) fn render(&self, schema: &Schema) -> String {
-        let Some(name) = self.name.strip_suffix("_unordered") else {
+        let mut endings = ["_unordered", "_hold_ends"].into_iter();
+        let Some(name) = endings.find_map(|ending| self.name.strip_suffix(ending)) else {
             return schema.statement(&self.sql);
         };
         schema.statement(&with_variant(&named(name).sql, &self.sql))

@@ -152,6 +152,12 @@ fn messages_that_expire_break_no_promise() {
 }
 
 #[test]
+fn a_group_goes_on_when_the_message_that_holds_it_passes_its_max_age() {
+    let faults = Faults { agings: 1, ..Faults::EACH_ONCE };
+    explore(&Outbox { faults, holds_group: true, is_committed: true, ..POISON_FIRST });
+}
+
+#[test]
 fn a_group_keeps_its_order_around_an_expired_message() {
     explore(&ONE_OF_THREE_EXPIRES);
 }

@@ -29,6 +29,7 @@ impl Tables {
             let has_groups = groups.keys().flatten().map(Some).any(has_any);
             let has_suspects = self.unfinished(name, None).any(|it| it.message.lost_claims > 0);
             let mut found = DueDestination { has_ungrouped, has_groups, has_suspects, ..due(name) };
+            found.held_groups = self.n_held_groups;
             if let Some(breaker) = self.breakers.get(name) {
                 let mut fresh = self.unfinished(name, None).filter(|row| !row.message.has_failed);
                 found.first_fresh_id = fresh.next().map(|row| row.message.id);
@@ -58,6 +59,17 @@ impl Tables {
         retrying.sort();
         page.retrying = retrying.into_iter().map(|(_, group)| group).collect();
         page
+    }
+
+    pub(super) fn newest_groups(&self, names: &[String]) -> Vec<(String, String)> {
+        let free_group = |row: &MemoryRow| {
+            let Message { destination, message_group, .. } = &row.message;
+            let group = message_group.as_ref().filter(|_| names.contains(destination))?;
+            let head = self.unfinished(destination, Some(group)).next()?;
+            let is_fresh = head.due_at == head.enqueued_at && head.is_claimable(&(0..=0));
+            is_fresh.then(|| (destination.clone(), group.clone()))
+        };
+        self.rows.values().rev().take(200).filter_map(free_group).collect()
     }
 
     pub(super) fn claim(

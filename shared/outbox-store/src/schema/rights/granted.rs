@@ -204,6 +204,7 @@ pub(super) const CLOSED: &[&str] = &[
     "first_bounds",
     "give_up",
     "group_heads",
+    "group_index_steps",
     "group_key",
     "has_just_drawn",
     "has_other_type",

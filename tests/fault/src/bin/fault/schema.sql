@@ -38,6 +38,7 @@ BEGIN
                WHEN before.dead_at IS NOT NULL AND after.dead_at IS NULL THEN 'redriven'
                WHEN after.claim_token IS DISTINCT FROM before.claim_token THEN 'claimed'
                WHEN after.erased_at IS NOT NULL AND after.payload = '' AND after.headers = '{}' THEN 'erased'
+               WHEN before.holds_group AND NOT after.holds_group THEN 'hold_ended'
                ELSE 'changed'
            END,
            session_user,

@@ -31,3 +31,22 @@ fn a_message_may_arrive_after_its_max_age_only_if_it_was_claimed_in_time() {
     assert_eq!(with(145), []);
     assert_eq!(with(144), [("wrong_expiries", 1)]);
 }
+
+#[test]
+fn a_group_may_pass_its_dead_message_only_once_that_is_past_its_max_age() {
+    let passed = |max_age| {
+        violations(|history| {
+            set_max_age(history, max_age);
+            history.destinations.get_mut("orders").unwrap().holds_group = true;
+            history.messages[0].is_poison = true;
+            history.journal.insert(1, change("a", 260, ChangeKind::Dead, "relay_1"));
+            history.journal.insert(2, change("a", 262, ChangeKind::HoldEnded, "relay_2"));
+            history.journal.insert(3, change("a", 265, ChangeKind::Redriven, "operator"));
+            history.journal.insert(4, change("a", 270, ChangeKind::Claimed, "relay_1"));
+            history.receipts.swap(0, 1);
+        })
+    };
+    assert_eq!(passed(Some(162)), []);
+    assert_eq!(passed(Some(163)), [("wrong_expiries", 1)]);
+    assert_eq!(passed(None), [("wrong_expiries", 1)]);
+}
