@@ -81,7 +81,7 @@ def new_targets(plan: Plan) -> list[str]:
     aws = "".join(f"AWS_{name}={shlex.quote(value)} " for name, value in (("PROFILE", plan.aws.profile), ("REGION", plan.aws.region)) if value)
     resume = ["outbox", "--via", f"{plan.prefix}-admin", "resume", *(["--all-sources"] if plan["Sources"] else [])]
     return [
-        f"{name} will REFUSE the relay unless you accept its new target, best before this deploy: {aws}"
+        f"{name} will REFUSE the relay until you accept its new target: {aws}"
         + shlex.join([*resume, name, "--target", entries[name]["target"].strip(), "--reason", "new target"])
         for name, arn in new_arns.items()
         if old_arns.get(name, arn) != arn

@@ -966,6 +966,7 @@ CREATE OR REPLACE FUNCTION outbox.keep_targets(
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
+    grace  CONSTANT interval := '15 seconds';
     gap    CONSTANT interval := gap_ms * interval '1 ms';
     given  record;
     before record;
@@ -989,6 +990,9 @@ BEGIN
             RETURN QUERY SELECT given.name, given.target, before.kept_target,
                                 outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
             after.lacks_relay := (before.served_until > now()) IS NOT TRUE;
+            IF after.lacks_relay AND before.refused_target IS NULL THEN -- That promise was for an earlier refusal.
+                after.served_until := NULL;
+            END IF;
             -- The record stays with one relay, so that two don't take turns in it. Another takes it over if that relay has been silent
             -- since the other's start, or for three minutes.
             IF before.refused_target IS NULL
@@ -1003,11 +1007,16 @@ BEGIN
         ELSE
             after.reaches_aws := before.reaches_aws OR given.is_emulated IS FALSE;
             after.lacks_relay := false;
+            -- A poll compares texts, so the destination takes over the spelling that relays record, unless that lacks the region.
+            IF given.target = before.target AND given.target ~ '[.][a-z]+(-[a-z]+)+-[0-9][.]' THEN
+                after.kept_target := given.target;
+            END IF;
             IF before.refused_target IS NOT NULL THEN
-                -- A refused relay of the same function or host is most likely this one's successor, so no later run is promised.
-                due_at := now() + CASE WHEN split_part(before.refused_by, '/', 1) = split_part(relay, '/', 1) THEN '0' ELSE gap END;
-                IF (before.served_until > due_at + interval '10 seconds') IS NOT TRUE THEN
-                    after.served_until := due_at + interval '15 seconds';
+                -- Only a promise for a timer reaches past the grace. A run may start anywhere within its minute.
+                due_at := CASE WHEN coalesce(before.served_until, before.refused_at + grace) BETWEEN now() AND clock_timestamp() + grace THEN now()
+                               ELSE now() + gap + CASE WHEN gap > grace THEN interval '1 minute' ELSE '0' END END;
+                IF (before.served_until > due_at + grace - interval '5 seconds') IS NOT TRUE THEN
+                    after.served_until := due_at + grace;
                 END IF;
                 IF before.refused_by = relay OR before.refused_at < now() - gap - interval '10 minutes' THEN
                     after.refused_target := NULL;
@@ -1017,7 +1026,7 @@ BEGIN
 
         CONTINUE WHEN to_jsonb(after) = to_jsonb(before);
         UPDATE outbox.destination AS d
-        SET reaches_aws = after.reaches_aws, lacks_relay = after.lacks_relay, served_until = after.served_until,
+        SET kept_target = after.kept_target, reaches_aws = after.reaches_aws, lacks_relay = after.lacks_relay, served_until = after.served_until,
             refused_target = after.refused_target, refused_by = after.refused_by, refused_at = after.refused_at
         WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name AND l.xmin = before.version
                         FOR NO KEY UPDATE SKIP LOCKED);

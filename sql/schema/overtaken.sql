@@ -6,7 +6,8 @@
 --
 -- A replay goes by id too, so the check must also notice a message that has been sent meanwhile, or that the snapshot hides. No query of
 -- message_group_idx returns such a row. But Postgres keeps its index entry while this older transaction is open, and counts each entry
--- that a search passes. The count includes uncommitted and cancelled rows, so a group can move without need. That does no harm.
+-- that a search passes. The count includes uncommitted and cancelled rows, so a group can move without need. It is then still in the
+-- order of the commits that were checked.
 --
 -- outbox.order_message marks the rows to check, with enqueued_by. It marks none under SERIALIZABLE, where the check's reads would make
 -- many more transactions fail with 40001.

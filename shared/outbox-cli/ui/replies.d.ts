@@ -367,6 +367,7 @@ type RefusedTarget = {
   destination: string;
   target: string;
   kept_target: string;
+  is_emulated: boolean;
 };
 
 type ReplayCopy = {
@@ -437,6 +438,7 @@ type Resumed = {
   resumed: boolean;
   pause?: ActivePause | null;
   former_target?: string | null;
+  change?: TargetChange | null;
   note?: string | null;
 };
 
@@ -527,6 +529,14 @@ type TableStorage = {
   table_bytes: number;
   index_bytes: number;
   vacuumed_seconds_ago: number | null;
+};
+
+type TargetChange = {
+  kept_target: string;
+  is_same: boolean;
+  n_unsent: number;
+  is_bounded: boolean;
+  is_accepted: boolean;
 };
 
 type TypeCount = {

@@ -220,6 +220,19 @@ async fn a_queue_is_the_same_target_by_its_arn_and_by_any_of_its_urls() {
 }
 
 #[tokio::test]
+async fn a_destination_takes_over_another_spelling_of_its_queue_if_that_has_the_region() {
+    let public = "https://sqs.eu-west-1.amazonaws.com/111122223333/orders";
+    let private = "https://vpce-1a2b.sqs.eu-west-1.vpce.amazonaws.com/111122223333/orders";
+    for (url, kept) in [(private, private), ("https://proxy/111122223333/orders", public)] {
+        let db = Database::fresh().await;
+        refusals(&db, public).await;
+        db.run(&format!("UPDATE outbox.destination SET target = '{url}'")).await;
+        assert_eq!(refusals(&db, url).await, 0);
+        assert_eq!(db.value::<String>("SELECT kept_target FROM outbox.destination").await, kept);
+    }
+}
+
+#[tokio::test]
 async fn of_two_relays_that_start_at_once_only_one_sets_the_target() {
     for has_row in [false, true] {
         let db = Database::fresh().await;

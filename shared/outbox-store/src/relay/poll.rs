@@ -56,6 +56,11 @@ impl Store {
         let first = answers.pop().unwrap_or_default();
 
         let n_known: Vec<i32> = checked[0].get("n_known");
+        // The table was emptied. If a restore refills it, only an identity of our own shows that
+        // the kept targets are not those of the restored messages.
+        if n_known.is_empty() && !names.is_empty() {
+            Box::pin(self.adopt()).await?;
+        }
         let is_merged =
             n_known.iter().max().is_some_and(|&n| usize::try_from(n) != Ok(n_known.len()));
         let are_settled = self.own_targets.are_settled(&self.poller, checked[0].get("kept"));
@@ -63,11 +68,6 @@ impl Store {
             return Ok(Polled { first, checked, refused: Vec::new() });
         }
 
-        // The tables were emptied. If a restore refills them, only an identity of our own shows
-        // that the kept targets are not those of the restored messages.
-        if n_known.is_empty() {
-            Box::pin(self.adopt()).await?;
-        }
         let refused = Vec::from_rows(Box::pin(self.keep_targets(way)).await?);
         Ok(Polled { first, checked, refused })
     }

@@ -87,7 +87,7 @@ async fn a_replaced_function_is_reported_before_its_next_run_once_messages_wait(
     let db = Database::fresh().await;
     let hourly = Some(Duration::from_hours(1));
     let old = named(&db, "shop-relay/1f3a", PRODUCTION).with_run_interval(hourly);
-    let new = named(&db, "shop-relay/9c2e", SAME_ACCOUNT).with_run_interval(hourly);
+    let new = named(&db, "green-relay/9c2e", SAME_ACCOUNT).with_run_interval(hourly);
     poll(&[&old, &new, &old]).await;
     pass(&db, 16).await;
     db.run(ENQUEUE).await;
@@ -99,17 +99,22 @@ async fn two_refused_relays_beside_a_function_that_runs_each_minute_give_one_ste
     let db = Database::fresh().await;
     let good = named(&db, "shop-relay/1f3a", PRODUCTION);
     let good = good.with_run_interval(Some(Duration::from_mins(1)));
-    let (first, second) = (named(&db, "ada/7", SAME_ACCOUNT), named(&db, "bob/8", OTHER_ACCOUNT));
+    // Staging's stack has the same name.
+    let first = named(&db, "shop-relay/9c2e", SAME_ACCOUNT);
+    let second = named(&db, "bob/8", OTHER_ACCOUNT);
     poll(&[&good, &first]).await;
+    assert_eq!(reported(&db).await.0, "warning", "so far it looks like a deploy");
+    pass(&db, 20).await;
     db.run(ENQUEUE).await;
     for step in 0..12 {
-        if step % 3 == 0 {
+        // Two runs can be almost two minutes apart.
+        if [0, 3, 8, 9].contains(&step) {
             poll(&[&good]).await;
         }
         pass(&db, 20).await;
         poll(&if step % 2 == 0 { [&first, &second] } else { [&second, &first] }).await;
         let (severity, text) = reported(&db).await;
-        assert!(severity == "note" && text.contains("ada/7"), "step {step}: {severity} {text}");
+        assert!(severity == "note" && text.contains("9c2e"), "step {step}: {severity} {text}");
     }
 }
 

@@ -69,10 +69,11 @@ async fn rows_that_are_restored_beside_a_running_relay_pause_the_outbox_once() {
     let production = Database::fresh().await;
     refusals(&production, PRODUCTION).await;
     production.run(ENQUEUE).await;
-    for has_triggers in [true, false] {
+    let both = "outbox.identity, outbox.destination";
+    for (has_triggers, emptied) in [(true, both), (false, both), (true, "outbox.identity")] {
         let staging = Database::fresh().await;
         refusals(&staging, STAGING).await;
-        staging.run("TRUNCATE outbox.identity, outbox.destination").await;
+        staging.run(&format!("TRUNCATE {emptied}")).await;
         refusals(&staging, STAGING).await; // The next poll of the same run.
 
         // The row of the destination would conflict with staging's.

@@ -29,7 +29,12 @@ pub(super) async fn accept(
     let mut reply = send(&backend, args, resume.clone()).await?;
     if let Some(change) = reply.change.as_ref().filter(|it| !it.is_accepted && can_ask()) {
         let target = plain(resume.target.as_deref().unwrap_or_default());
-        if !ask(&format!("{what} {}\nSend them to {target}?", keeps(change)))? {
+        let question = if change.is_same {
+            "Let a relay at an emulator take them?".to_owned()
+        } else {
+            format!("Send them to {target}?")
+        };
+        if !ask(&format!("{what} {}\n{question}", keeps(change)))? {
             return Err(Failure::problem("nothing was accepted"));
         }
         reply = send(&backend, args, Resume { yes: true, ..resume.clone() }).await?;
@@ -48,6 +53,7 @@ pub(super) async fn accept(
             plain(&change.kept_target),
             change.unsent_in_words()
         ),
+        None if reply.resumed => format!("accepted the target of {what}"),
         None => format!("{what}: nothing to accept, because it keeps that target or none"),
     };
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;

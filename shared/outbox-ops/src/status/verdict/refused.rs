@@ -17,7 +17,7 @@ pub(super) fn problems(facts: &Facts) -> impl Iterator<Item = Problem> {
     facts.refusals.iter().filter(|it| is_problem(it, facts)).map(|refusal| {
         let symptoms = symptoms(refusal, facts);
         let severity = if symptoms.is_empty() { Warning } else { Critical };
-        let text = format!("{}. No relay with the kept target is running", text(refusal));
+        let text = format!("{}. No relay with the kept target has shown up lately", text(refusal));
         Problem::new(severity, Code::TargetRefused, "Relay has another target", text)
             .about(&refusal.refused.destination)
             .showing(symptoms)
@@ -28,7 +28,7 @@ pub(super) fn problems(facts: &Facts) -> impl Iterator<Item = Problem> {
 /// A destination that works needs no other target, so these offer no command.
 pub(super) fn notes(facts: &Facts) -> impl Iterator<Item = Problem> {
     facts.refusals.iter().filter(|it| !is_problem(it, facts)).map(|refusal| {
-        let text = format!("{}. A relay with the kept target has polled lately", text(refusal));
+        let text = format!("{}. A relay with the kept target runs too", text(refusal));
         let advice = format!(
             "stop the refused relay, or correct its {}. If the destination is to move, see \
              docs/operating/procedures.md#change-the-queue-of-a-destination",
