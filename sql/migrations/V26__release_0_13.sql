@@ -76,7 +76,7 @@ DECLARE
         [25, "function", ["target_account"]],
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
-        [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.served_until", "identity.n_known"]],
+        [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.refused_emulator", "destination.served_until", "identity.n_known"]],
         [26, "function", ["do_note_failure", "give_up", "group_index_steps", "note_failure", "note_identity"]],
         [26, "function", ["pause_copy", "pause_if_merged", "purge_failures", "refuses_target"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
@@ -355,7 +355,7 @@ END;
 
 ALTER TABLE outbox.destination
     ADD COLUMN IF NOT EXISTS reaches_aws boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS refused_by text,
-    ADD COLUMN IF NOT EXISTS served_until timestamptz;
+    ADD COLUMN IF NOT EXISTS refused_emulator boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS served_until timestamptz;
 ALTER TABLE outbox.identity ADD COLUMN IF NOT EXISTS n_known integer NOT NULL DEFAULT 1;
 COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have. It is never an emulator''s. Change it with `outbox resume -\-target`.';
 COMMENT ON COLUMN outbox.destination.kept_stamp IS 'Unused. Programs of 0.12.0 write it.';
@@ -364,6 +364,7 @@ COMMENT ON COLUMN outbox.destination.refused_at IS 'When that relay was last ref
 COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether a relay was refused while no other was serving the destination.';
 COMMENT ON COLUMN outbox.destination.reaches_aws IS 'Whether a relay has had kept_target with an endpoint of AWS. A relay at an emulator is then refused.';
 COMMENT ON COLUMN outbox.destination.refused_by IS 'The name of the refused relay.';
+COMMENT ON COLUMN outbox.destination.refused_emulator IS 'Whether refused_target has an emulator''s account, or is kept_target at an emulator''s endpoint.';
 COMMENT ON COLUMN outbox.destination.served_until IS 'By when a relay with kept_target will poll again. It is renewed only while refused_target is set.';
 COMMENT ON COLUMN outbox.identity.n_known IS 'How many rows this table had when it was last checked. A further one pauses the outbox.';
 
@@ -987,8 +988,12 @@ BEGIN
         after := before;
 
         IF outbox.refuses_target(before.kept_target, before.reaches_aws, given.target, given.is_emulated) THEN
-            RETURN QUERY SELECT given.name, given.target, before.kept_target,
-                                outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
+            destination := given.name;
+            target := given.target;
+            kept_target := before.kept_target;
+            is_emulated := outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
+            RETURN NEXT;
+
             after.lacks_relay := (before.served_until > now()) IS NOT TRUE;
             IF after.lacks_relay AND before.refused_target IS NULL THEN -- That promise was for an earlier refusal.
                 after.served_until := NULL;
@@ -1001,6 +1006,7 @@ BEGIN
                   AND (before.refused_target <> given.target OR before.refused_at < now() - interval '1 minute')
             THEN
                 after.refused_target := given.target;
+                after.refused_emulator := is_emulated;
                 after.refused_by := relay;
                 after.refused_at := now();
             END IF;
@@ -1027,7 +1033,8 @@ BEGIN
         CONTINUE WHEN to_jsonb(after) = to_jsonb(before);
         UPDATE outbox.destination AS d
         SET kept_target = after.kept_target, reaches_aws = after.reaches_aws, lacks_relay = after.lacks_relay, served_until = after.served_until,
-            refused_target = after.refused_target, refused_by = after.refused_by, refused_at = after.refused_at
+            refused_target = after.refused_target, refused_emulator = after.refused_emulator, refused_by = after.refused_by,
+            refused_at = after.refused_at
         WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name AND l.xmin = before.version
                         FOR NO KEY UPDATE SKIP LOCKED);
     END LOOP;

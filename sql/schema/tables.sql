@@ -129,6 +129,7 @@ CREATE TABLE outbox.destination (
     lacks_relay       boolean NOT NULL DEFAULT false,
     reaches_aws       boolean NOT NULL DEFAULT false,
     refused_by        text,
+    refused_emulator  boolean NOT NULL DEFAULT false,
     served_until      timestamptz,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
@@ -160,6 +161,7 @@ COMMENT ON COLUMN outbox.destination.refused_at IS 'When that relay was last ref
 COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether a relay was refused while no other was serving the destination.';
 COMMENT ON COLUMN outbox.destination.reaches_aws IS 'Whether a relay has had kept_target with an endpoint of AWS. A relay at an emulator is then refused.';
 COMMENT ON COLUMN outbox.destination.refused_by IS 'The name of the refused relay.';
+COMMENT ON COLUMN outbox.destination.refused_emulator IS 'Whether refused_target has an emulator''s account, or is kept_target at an emulator''s endpoint.';
 COMMENT ON COLUMN outbox.destination.served_until IS 'By when a relay with kept_target will poll again. It is renewed only while refused_target is set.';
 
 CREATE TABLE outbox.inbox (

@@ -66,8 +66,12 @@ BEGIN
         after := before;
 
         IF outbox.refuses_target(before.kept_target, before.reaches_aws, given.target, given.is_emulated) THEN
-            RETURN QUERY SELECT given.name, given.target, before.kept_target,
-                                outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
+            destination := given.name;
+            target := given.target;
+            kept_target := before.kept_target;
+            is_emulated := outbox.is_same_target(before.kept_target, given.target) OR outbox.target_account(given.target) IS NULL;
+            RETURN NEXT;
+
             after.lacks_relay := (before.served_until > now()) IS NOT TRUE;
             IF after.lacks_relay AND before.refused_target IS NULL THEN -- That promise was for an earlier refusal.
                 after.served_until := NULL;
@@ -80,6 +84,7 @@ BEGIN
                   AND (before.refused_target <> given.target OR before.refused_at < now() - interval '1 minute')
             THEN
                 after.refused_target := given.target;
+                after.refused_emulator := is_emulated;
                 after.refused_by := relay;
                 after.refused_at := now();
             END IF;
@@ -106,7 +111,8 @@ BEGIN
         CONTINUE WHEN to_jsonb(after) = to_jsonb(before);
         UPDATE outbox.destination AS d
         SET kept_target = after.kept_target, reaches_aws = after.reaches_aws, lacks_relay = after.lacks_relay, served_until = after.served_until,
-            refused_target = after.refused_target, refused_by = after.refused_by, refused_at = after.refused_at
+            refused_target = after.refused_target, refused_emulator = after.refused_emulator, refused_by = after.refused_by,
+            refused_at = after.refused_at
         WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name AND l.xmin = before.version
                         FOR NO KEY UPDATE SKIP LOCKED);
     END LOOP;

@@ -60,5 +60,5 @@ CREATE TABLE IF NOT EXISTS outbox.inbox_failure (
 COMMENT ON TABLE outbox.inbox_failure IS 'Messages that a consumer has failed. Read the view failing, which leaves out those that were handled later.';
 ALTER TABLE outbox.destination
     ADD COLUMN IF NOT EXISTS reaches_aws boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS refused_by text,
-    ADD COLUMN IF NOT EXISTS served_until timestamptz;
+    ADD COLUMN IF NOT EXISTS refused_emulator boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS served_until timestamptz;
 ALTER TABLE outbox.identity ADD COLUMN IF NOT EXISTS n_known integer NOT NULL DEFAULT 1;

@@ -231,7 +231,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         match within(deadlines.query_until, self.context.store.scan()).await {
             Ok(Scan { due, refused, .. }) => {
                 self.targets.on_poll(&self.context.destinations, refused, SystemTime::now());
-                report.set_backlog(due, &self.targets.served());
+                report.set_backlog(due, &self.context.destinations);
             }
             Err(error) => {
                 tracing::warn!(error.r#type = error.code(), "age of the oldest message is unknown");

@@ -60,7 +60,7 @@ pub struct FullReport {
     /// The first ten destinations, by name, that have due messages but are not in this relay's
     /// settings.
     pub unknown_destinations: Vec<String>,
-    /// The destinations that keep another target than this relay's. It treats them as unknown.
+    /// The destinations that keep another target than this relay's. It sends nothing there.
     #[serde(skip)]
     pub refused_targets: Vec<RefusedTarget>,
     /// Set if the run ended because the relay has no region or no valid credentials. Report it as a

@@ -21,8 +21,8 @@ use crate::words::name_in_words;
 const NEEDS_YES: &str = "that pause is not yours, so ask its owner first. To end it anyway, pass \
     --yes, or \"yes\": true in an event";
 
-const TARGET_NEEDS_YES: &str = "to send them to the new target, pass --yes, or \"yes\": true in an \
-    event. In a copy of another database, discard them first";
+const TARGET_NEEDS_YES: &str = "to let a relay with that target take them, pass --yes, or \"yes\": \
+    true in an event. In a copy of another database, discard them first";
 
 const NOT_COUNTED: &str = "could not count the claimed messages, which still go out; the pause has \
     settled once `status` shows 0 under claimed";
@@ -214,7 +214,7 @@ impl Resume {
         if let Some(target) = self.target_for(store.source_name())? {
             let change = self.accept(&target, store, actor).await?;
             let accepted = change.as_ref().filter(|it| it.is_accepted);
-            let former_target = accepted.map(|it| it.kept_target.clone());
+            let former_target = accepted.and_then(|it| it.kept_target.clone());
             let resumed = accepted.is_some();
             let needs_yes = change.is_some() && !resumed && !self.is_preview;
             let note = if needs_yes { Some(TARGET_NEEDS_YES.to_owned()) } else { note };

@@ -187,7 +187,7 @@ async fn gather(
 
     let (last_run, limit) = (last_runs.relay.as_ref(), options.limit_seconds());
     let mut unknown = verdict::unknown::find(&counted, last_run, is_relay_listening, limit);
-    // A refused relay's runs call the destination unknown. The refusal says whether another has it.
+    // A refusal explains better why no relay has recorded or tried a destination.
     let refusals = Refusal::find(store).await?;
     unknown.retain(|name| refusals.iter().all(|it| it.refused.destination != *name));
     Ok(Facts {

@@ -313,7 +313,7 @@ async fn a_refused_relay_changes_no_message_and_no_setting_of_the_destination() 
     ))
     .await;
     let state = "SELECT concat((SELECT array_agg(m ORDER BY id) FROM outbox.message AS m), (SELECT count(*) FROM outbox.place),
-                               to_jsonb(d) - '{refused_target, refused_by, refused_at, lacks_relay}'::text[])
+                               to_jsonb(d) - '{refused_target, refused_emulator, refused_by, refused_at, lacks_relay}'::text[])
                  FROM outbox.destination AS d";
     let before: String = db.value(state).await;
 

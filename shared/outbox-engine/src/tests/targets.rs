@@ -71,7 +71,7 @@ async fn a_refused_destination_is_neither_claimed_nor_expired_nor_recorded() {
     let expected = [RowStatus::Pending, RowStatus::Pending, RowStatus::Dispatched];
     assert_eq!((ids.map(|id| rig.store.status(id)), report.counts.claimed), (expected, 1));
     assert_eq!(rig.store.tables().recorded, ["b"]);
-    assert_eq!(report.unknown_destinations, ["a"]);
+    assert_eq!(report.unknown_destinations, [""; 0], "it would outlast the refusal in status");
     assert_eq!(report.refused_targets, refusal_of_a());
 }
 

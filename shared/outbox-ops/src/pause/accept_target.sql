@@ -7,12 +7,15 @@
 --   $4 text    reason
 --   $5 text    when to change it: always, never, or if_empty, which means without unsent messages
 --   $6 integer most messages to count in each index
--- Returns kept_target, is_same, n_unsent, is_bounded and is_accepted. It returns no row if there is nothing to accept.
+-- Returns kept_target, is_same, is_kept, n_unsent, is_bounded and is_accepted. It returns no row if there is nothing to accept.
 -- Uses destination_pkey, message_fresh_idx, message_age_idx and message_dead_idx.
 WITH former AS MATERIALIZED (
-    SELECT name, kept_target, outbox.is_same_target(kept_target, $2::text) AS is_same
+    SELECT name, kept_target, outbox.is_same_target(kept_target, $2::text) IS TRUE AS is_same,
+           outbox.target_account($2) IS NOT NULL AS is_kept
     FROM outbox.destination
-    WHERE name = $1::text AND kept_target IS NOT NULL AND (reaches_aws OR NOT outbox.is_same_target(kept_target, $2))
+    WHERE name = $1::text
+      AND CASE WHEN kept_target IS NULL THEN outbox.target_account($2) IS NOT NULL
+               ELSE reaches_aws OR NOT outbox.is_same_target(kept_target, $2) END
     FOR NO KEY UPDATE
 ),
 unsent (n) AS (
@@ -47,4 +50,4 @@ audited AS (
     FROM decided
     WHERE is_accepted
 )
-SELECT kept_target, is_same, n_unsent, is_bounded, is_accepted FROM decided
+SELECT kept_target, is_same, is_kept, n_unsent, is_bounded, is_accepted FROM decided

@@ -16,11 +16,14 @@ use crate::words::messages_in_words;
 /// A change of target that was made, or would be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts, as the statement tells them")]
 pub struct TargetChange {
-    /// The target that the destination has kept so far.
-    pub kept_target: String,
+    /// The target that the destination has kept so far, if any.
+    pub kept_target: Option<String>,
     /// Whether the new target is that one. A relay at an emulator may then serve it.
     pub is_same: bool,
+    /// False if the new target has an emulator's account, so that the destination keeps none.
+    pub is_kept: bool,
     /// The messages that go to the new target, with the scheduled and the dead ones.
     pub n_unsent: i64,
     /// Whether that count is only a lower bound.
@@ -30,6 +33,11 @@ pub struct TargetChange {
 }
 
 impl TargetChange {
+    /// The target that it has kept so far, or `no target`.
+    pub fn kept_in_words(&self) -> &str {
+        self.kept_target.as_deref().unwrap_or("no target")
+    }
+
     /// `3 unsent messages`.
     pub fn unsent_in_words(&self) -> String {
         let at_least = if self.is_bounded { "at least " } else { "" };
@@ -57,7 +65,7 @@ impl Resume {
         Ok(Some(target))
     }
 
-    /// Returns `None` if the destination keeps that target already, or keeps none.
+    /// Returns `None` if the destination is unknown, or nothing would change.
     pub(super) async fn accept(
         &self,
         target: &Target,
@@ -86,7 +94,7 @@ pub(crate) fn if_target_is_right(mistake: &str, refused: &RefusedTarget) -> Next
     if refused.is_emulated {
         return format!("{mistake}. {in_a_copy}").into();
     }
-    let words = format!("{mistake}. {in_a_copy}. If the destination has moved");
+    let words = format!("{mistake}. {in_a_copy}. If the refused target is the right one");
     let values = [destination(&refused.destination), (refused.target.as_str(), "TARGET")];
     NextStep::about(words, values, |[name, target]| {
         Command::new("resume").arg(name).option("target", target).because("new target")

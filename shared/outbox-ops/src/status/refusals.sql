@@ -4,7 +4,7 @@
 SELECT state.name AS destination,
        left(state.refused_target, 1024) AS target,
        left(state.kept_target, 1024) AS kept_target,
-       outbox.is_same_target(state.kept_target, state.refused_target) OR outbox.target_account(state.refused_target) IS NULL AS is_emulated,
+       state.refused_emulator AS is_emulated,
        left(state.refused_by, 256) AS relay,
        greatest(date_part('epoch', now() - state.refused_at), 0) AS seconds_ago,
        state.lacks_relay,

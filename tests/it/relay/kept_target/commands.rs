@@ -38,8 +38,11 @@ async fn only_a_resume_that_names_the_target_accepts_it_and_that_ends_no_pause()
     assert_eq!(db.value::<String>(audited).await, PRODUCTION);
 
     // An emulator's target is accepted, but not remembered.
-    assert_eq!(resume(&db, &["orders", "--target", EMULATOR]).await.code, Some(0));
-    assert_eq!([refusals(&db, EMULATOR).await, refusals(&db, PRODUCTION).await], [0, 0]);
+    let ended = resume(&db, &["orders", "--target", EMULATOR]).await;
+    assert!(ended.code == Some(0) && ended.stdout.contains("keeps no target"), "{}", ended.output);
+    assert_eq!(refusals(&db, EMULATOR).await, 0);
+    assert_eq!(resume(&db, &["orders", "--target", PRODUCTION]).await.code, Some(0));
+    assert_eq!([refusals(&db, EMULATOR).await, refusals(&db, PRODUCTION).await], [1, 0]);
 }
 
 #[tokio::test]

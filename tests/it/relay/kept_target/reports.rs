@@ -67,6 +67,16 @@ async fn a_refusal_is_a_problem_until_another_relay_serves_the_destination() {
 }
 
 #[tokio::test]
+async fn after_an_acceptance_the_refused_runs_raise_no_alarm() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    refusals(&db, PRODUCTION).await;
+    db.run(ENQUEUE).await;
+    drain(&db, &endpoint, json!(SAME_ACCOUNT)).await;
+    let ended = super::resume(&db, &["orders", "--target", SAME_ACCOUNT, "--yes"]).await;
+    assert_eq!((ended.code, reported(&db).await.0.as_str()), (Some(0), "none"));
+}
+
+#[tokio::test]
 async fn the_end_of_a_rolling_deploy_is_reported_even_if_no_message_waits() {
     let db = Database::fresh().await;
     let (old, new) = (named(&db, "pod-a/1", PRODUCTION), named(&db, "pod-b/1", SAME_ACCOUNT));

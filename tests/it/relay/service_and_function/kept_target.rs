@@ -73,9 +73,10 @@ async fn an_idle_relay_ends_the_report_of_a_refusal(scene: &Scene) {
     host.run_until("the first target", is_served).await;
     let other =
         "SELECT $schema.keep_targets('{orders}', '{arn:aws:sns:us-east-1:111122223333:other}')";
-    scene.run_in_each(other).await;
     host.run_until("a promise", async || {
-        holds_in_each(scene, "served_until > now() AND NOT lacks_relay").await
+        let is_promised = holds_in_each(scene, "served_until > now() AND NOT lacks_relay").await;
+        scene.run_in_each(other).await; // It skips a locked row, so one call may not do.
+        is_promised
     })
     .await;
     host.stop_without_failures().await;

@@ -48,13 +48,20 @@ pub(super) async fn accept(
             "accepted the target of {what} again: a relay at an emulator may serve it, until a \
              relay reaches it at AWS"
         ),
+        Some(change) if !change.is_kept => format!(
+            "accepted the target of {what}, in place of {}. It has an emulator's account, so the \
+             destination now keeps no target, and any relay may serve it",
+            plain(change.kept_in_words())
+        ),
         Some(change) => format!(
             "accepted the target of {what}, in place of {}, for {}",
-            plain(&change.kept_target),
+            plain(change.kept_in_words()),
             change.unsent_in_words()
         ),
         None if reply.resumed => format!("accepted the target of {what}"),
-        None => format!("{what}: nothing to accept, because it keeps that target or none"),
+        None => format!(
+            "{what}: nothing to accept, because it is unknown or refuses no relay with that target"
+        ),
     };
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;
     Ok(if reply.resumed { Exit::Ok } else { Exit::Problem })
@@ -110,7 +117,12 @@ async fn send(backend: &Backend, args: &ResumeArgs, resume: Resume) -> Result<Re
 }
 
 fn keeps(change: &TargetChange) -> String {
-    format!("keeps {}, and has {}", plain(&change.kept_target), change.unsent_in_words())
+    let (kept, unsent) = (plain(change.kept_in_words()), change.unsent_in_words());
+    if change.is_same {
+        format!("keeps {kept} already, and refuses only a relay at an emulator. It has {unsent}")
+    } else {
+        format!("keeps {kept}, and has {unsent}")
+    }
 }
 
 fn totals(all: &Summary<Resumed>, verb: &str, what: &str, resume: &Resume) -> String {
@@ -119,7 +131,7 @@ fn totals(all: &Summary<Resumed>, verb: &str, what: &str, resume: &Resume) -> St
     let mut lines = Vec::from_iter(all.line_where(&start, |it| it.resumed));
     lines.extend(all.named_results().filter_map(|(source, it)| {
         let change = it.change.as_ref()?;
-        let (former, unsent) = (plain(&change.kept_target), change.unsent_in_words());
+        let (former, unsent) = (plain(change.kept_in_words()), change.unsent_in_words());
         Some(format!("  {source}: in place of {former}, for {unsent}"))
     }));
     lines.extend(all.line_where("a pause still applies", |it| it.note.is_some()));

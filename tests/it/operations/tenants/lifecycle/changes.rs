@@ -3,7 +3,7 @@
 
 use outbox_tests::Database;
 
-use super::model::{Model, Origin};
+use super::model::{Model, Origin, Status};
 use super::world::{Tenant, World};
 use crate::schema::upgrade::{dump, run_psql};
 
@@ -30,7 +30,9 @@ impl World {
             format!("ALTER SCHEMA {original} RENAME TO {schema};\n{dumped}")
         };
         run_psql(&db.url(), &sql, &["-1"]).await.unwrap();
-        let clone = Tenant { name, database: *database, schema, model: model.copied() };
+        let mut model = model.copied();
+        model.is_paused |= model.rows.iter().any(|(_, status)| *status != Status::Dispatched);
+        let clone = Tenant { name, database: *database, schema, model };
         self.tenants[tenant].model.was_restored |= sql.starts_with("ALTER");
         self.migrate_and_add(clone).await;
         self.traffic(tenant).await;
@@ -43,7 +45,9 @@ impl World {
         for Tenant { schema, .. } in neighbours.filter(|it| it.name != original.name) {
             copy.run(&format!("DROP SCHEMA {schema} CASCADE")).await;
         }
-        let (schema, model) = (original.schema.clone(), original.model.copied());
+        // Nothing migrates it, so it has unsent messages by the time that the relay first sees it.
+        let model = Model { is_paused: true, ..original.model.copied() };
+        let schema = original.schema.clone();
         let (name, database) = (self.any_name(), self.keep(copy));
         self.add(Tenant { name, database, schema, model }).await;
     }

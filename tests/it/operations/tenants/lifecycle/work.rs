@@ -176,7 +176,7 @@ impl World {
 
     async fn resume(&mut self, tenant: usize) {
         if std::mem::take(&mut self.tenants[tenant].model.is_paused) {
-            self.outbox(tenant, "resume --reason paid", 0).await;
+            self.outbox(tenant, "resume --yes --reason paid", 0).await;
             self.relay(tenant).await;
         }
     }
