@@ -5,9 +5,11 @@
 //! check.rs         the check before every run and verb, which finds moves, new names and copies
 //! history.rs       the names, ids and places, and what each change makes of them
 //! record.rs        reads and writes those
+//! renames.rs       under which name it sent at each time
 //! ```
 
 mod check;
 pub(crate) mod history;
 pub(crate) mod observation;
 mod record;
+pub(crate) mod renames;

@@ -59,6 +59,7 @@ pub use connection::renewing_pool::{RenewingPool, Unrenewed};
 pub use error::{Error, found_no_writer};
 pub use identity::history::{Identity, PlacesInS3, Renamed};
 pub use identity::observation::{Admitted, ListedSource, LiveTable, Observation, Refused};
+pub use identity::renames::FormerName;
 pub use producer::{PreparedEnqueue, Producer};
 pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;

@@ -38,7 +38,7 @@ pub struct Identity {
     pub source: Option<String>,
     /// Its first sign of use. `None` if it was purged before it got an id.
     pub created_ms: Option<i64>,
-    /// Each source name that it has had, and since when.
+    /// Each source name that it has had, and since when. `renames.rs` adds keys of its own.
     pub names: BTreeMap<String, Option<i64>>,
     /// Every archive that it has used.
     pub archives: Vec<String>,
@@ -98,7 +98,7 @@ impl Identity {
     /// be the next owner's.
     pub fn until_ms(&self, address: &str) -> Option<i64> {
         let (name, since) = folders(address).rev().find_map(|it| self.names.get_key_value(it))?;
-        let next = *self.names.values().filter(|later| *later > since).min()?;
+        let next = self.folder_names().map(|it| it.0).filter(|later| later > since).min()?;
         next.filter(|_| self.source.as_ref() != Some(name))
     }
 
@@ -109,6 +109,7 @@ impl Identity {
         source: Option<&str>,
         now_ms: i64,
     ) -> Vec<String> {
+        let former = self.sends_as().to_owned();
         let disowned = match change {
             IdentityChange::Update | IdentityChange::FirstUse { had_own_folders: false } => {
                 Vec::new()
@@ -118,16 +119,20 @@ impl Identity {
 
         if change == IdentityChange::Copy {
             self.unsure_ids.push(std::mem::take(&mut self.id));
-            self.names.clear();
+            self.names = self.names_for_a_copy();
             self.source = None;
             self.created_ms = Some(now_ms);
             self.is_new_copy = true;
         }
 
         if let Some(name) = source {
-            let since = if self.names.is_empty() { self.created_ms } else { Some(now_ms) };
+            let is_first = self.folder_names().next().is_none();
+            let since = if is_first { self.created_ms } else { Some(now_ms) };
             self.names.entry(name.to_owned()).or_insert(since);
             self.source = Some(name.to_owned());
+        }
+        if !matches!(change, IdentityChange::FirstUse { .. }) {
+            self.note_rename(&former, now_ms);
         }
         disowned
     }
