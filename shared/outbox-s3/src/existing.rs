@@ -3,11 +3,26 @@
 
 use std::error::Error as StdError;
 use std::fmt::Debug;
+use std::time::{Duration, Instant};
 
+use aws_sdk_s3::operation::get_object::builders::GetObjectFluentBuilder;
 use aws_sdk_s3::primitives::ByteStream;
 use bytes::Bytes;
 
 use crate::{Objects, ProvideErrorMetadata, SdkError, error_text};
+
+/// The pauses between the tries of a download. The SDK's own attempts follow each other within a
+/// moment, and it never repeats one that breaks off in the body.
+const PAUSES_MS: [u64; 5] = [250, 500, 1_000, 2_000, 4_000];
+
+/// No further try starts after this long, because each may wait for several timeouts.
+const RETRY_FOR: Duration = Duration::from_secs(30);
+
+/// Why one try of a download has failed.
+struct FailedTry {
+    cause: String,
+    is_transient: bool,
+}
 
 /// An object, as it was read.
 #[derive(Debug)]
@@ -35,7 +50,7 @@ impl Objects {
     }
 
     /// Reads an object or an old version of it, unless it is larger than `most_bytes`. Returns
-    /// `None` if it is gone.
+    /// `None` if it is gone. It starts again after a transient failure.
     pub async fn get_version(
         &self,
         bucket: &str,
@@ -44,15 +59,18 @@ impl Objects {
         most_bytes: u32,
     ) -> Result<Option<Fetched>, String> {
         let get = self.client.get_object().bucket(bucket).key(key).set_version_id(version_id);
-        let object = match get.send().await {
-            Err(error) if is_gone(error.code()) => return Ok(None),
-            answer => answer.map_err(|error| cause(&error))?,
-        };
-        if object.content_length.is_none_or(|n_bytes| n_bytes > most_bytes.into()) {
-            return Err(format!("it is larger than {} MiB", most_bytes >> 20));
+        let (started, mut pauses) = (Instant::now(), PAUSES_MS.into_iter());
+        loop {
+            let FailedTry { cause, is_transient } =
+                match Box::pin(download(get.clone(), most_bytes)).await {
+                    Ok(fetched) => return Ok(fetched),
+                    Err(failed) => failed,
+                };
+            match pauses.next().filter(|_| is_transient && started.elapsed() < RETRY_FOR) {
+                Some(pause_ms) => tokio::time::sleep(Duration::from_millis(pause_ms)).await,
+                None => return Err(cause),
+            }
         }
-        let body = object.body.collect().await.map_err(|error| error_text(&error))?;
-        Ok(Some(Fetched { body: body.into_bytes(), e_tag: object.e_tag }))
     }
 
     /// Writes over an object. Returns `false` and writes nothing if it has changed since it had
@@ -89,6 +107,38 @@ impl Objects {
             _ => Ok(()),
         }
     }
+}
+
+async fn download(
+    get: GetObjectFluentBuilder,
+    most_bytes: u32,
+) -> Result<Option<Fetched>, FailedTry> {
+    let object = match get.send().await {
+        Ok(object) => object,
+        Err(error) if is_gone(error.code()) => return Ok(None),
+        Err(error) => {
+            let is_transient = match &error {
+                SdkError::ServiceError(refusal) => {
+                    matches!(refusal.raw().status().as_u16(), 429 | 500 | 502..=504)
+                        || matches!(
+                            error.code(),
+                            Some("RequestTimeout" | "KMS.ThrottlingException")
+                        )
+                }
+                SdkError::DispatchFailure(failure) => !failure.is_user(),
+                SdkError::TimeoutError(_) | SdkError::ResponseError(_) => true,
+                _ => false,
+            };
+            return Err(FailedTry { cause: cause(&error), is_transient });
+        }
+    };
+    if object.content_length.is_none_or(|n_bytes| n_bytes > most_bytes.into()) {
+        let cause = format!("it is larger than {} MiB", most_bytes >> 20);
+        return Err(FailedTry { cause, is_transient: false });
+    }
+    let body = object.body.collect().await;
+    let body = body.map_err(|error| FailedTry { cause: error_text(&error), is_transient: true })?;
+    Ok(Some(Fetched { body: body.into_bytes(), e_tag: object.e_tag }))
 }
 
 fn is_gone(code: Option<&str>) -> bool {

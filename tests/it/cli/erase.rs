@@ -3,6 +3,7 @@
 mod copies;
 mod database;
 mod denying;
+mod downloads;
 mod in_s3;
 mod read_ahead;
 mod selections;
