@@ -48,6 +48,7 @@ Definers:
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
   purge_inbox: Consumers may not read or delete rows of the inbox. This deletes only expired ones and failures that are over, and takes no arguments.
+  record_archived: No role may write `outbox.place`. This only moves an archive's latest time of sending forward.
   record_identity: No role may write `outbox.identity`. This changes it only if it is still as the caller read it, and pauses a clone.
   record_place: No role may write `outbox.place`, because an erasure relies on it. This only adds or confirms an S3 location.
   record_purge: No role may write `outbox.identity`. This changes only the purge's settings.

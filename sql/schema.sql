@@ -3261,6 +3261,9 @@ ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
 ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 -- end sql/schema/identity.sql
 
+-- begin sql/schema/archive.sql
+-- end sql/schema/archive.sql
+
 -- begin sql/schema/copies.sql
 -- An outbox that may hold another one's messages is paused, until an operator has looked at them.
 --

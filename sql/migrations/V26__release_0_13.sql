@@ -1047,6 +1047,26 @@ COMMENT ON FUNCTION outbox.keep_targets IS 'Compares a relay''s targets with the
 UPDATE outbox.destination SET kept_target = NULL, refused_target = NULL, lacks_relay = false
 WHERE kept_target IS NOT NULL AND outbox.target_account(kept_target) IS NULL;
 
+-- begin sql/schema/archive.sql
+-- end sql/schema/archive.sql
+
+-- Earlier purges recorded no time of sending, so it is estimated from their runs. The oldest run stands for those that were deleted.
+-- No message was sent before the outbox's first use, unless that is a copy's.
+UPDATE outbox.place AS p
+SET archived_until = coalesce((
+    SELECT max(purged.sent_until)
+    FROM (
+        SELECT r.ended_at - coalesce((r.report ->> 'retention_seconds')::numeric, 0) * interval '1 second' AS sent_until,
+               r.report -> 'archived' > '0' AS has_archived, row_number() OVER (ORDER BY r.ended_at) = 1 AS is_oldest
+        FROM outbox.run AS r
+        WHERE r.function = 'purge' AND (r.report -> 'archived' > '0' OR r.error_code IS NULL)
+    ) AS purged
+    WHERE purged.has_archived OR purged.is_oldest AND NOT EXISTS (
+        SELECT FROM outbox.identity AS i WHERE i.unsure_ids = '{}' AND i.created_ms > extract(epoch FROM purged.sent_until) * 1000
+    )
+), '-infinity')
+WHERE p.kind = 'archive' AND p.archived_until IS NULL;
+
 -- ---------------------------------------------------------------------------------------------------------
 -- Owners and rights
 
@@ -1083,12 +1103,15 @@ GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target TO outbox_relay;
 GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
+GRANT EXECUTE ON FUNCTION outbox.record_archived TO outbox_admin;
+GRANT SELECT ON outbox.archive_state TO outbox_admin;
 
 -- A login may have grants of its own instead of a role. Producers could receive in version 8, but get nothing new.
 FOR statement IN
     SELECT format('GRANT %s TO %s', added.privilege, a.grantee::regrole)
     FROM (VALUES ('receive_for', 'EXECUTE ON FUNCTION outbox.note_failure'), ('receive', 'EXECUTE ON FUNCTION outbox.note_failure'),
                  ('discard_pending', 'EXECUTE ON FUNCTION outbox.give_up'), ('move_bookmark', 'SELECT (n_known) ON outbox.identity'),
+                 ('record_purge', 'EXECUTE ON FUNCTION outbox.record_archived'),
                  ('move_bookmark', 'EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target')
     ) AS added (sign, privilege)
     JOIN pg_catalog.pg_proc AS f ON (f.pronamespace, f.proname) = (outbox_schema, added.sign)

@@ -132,3 +132,8 @@ GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
 REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure TO outbox_admin;
 GRANT SELECT, INSERT, DELETE ON outbox.archive_upload TO outbox_admin;
+
+-- The purge records how far its archive reaches. Replays and erasures read that.
+REVOKE EXECUTE ON FUNCTION outbox.record_archived FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.record_archived TO outbox_admin;
+GRANT SELECT ON outbox.archive_state TO outbox_admin;

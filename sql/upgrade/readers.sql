@@ -8,7 +8,7 @@ DECLARE
         SELECT oid FROM pg_catalog.pg_class
         WHERE relnamespace = outbox_schema AND pg_has_role(relowner, 'USAGE')
           AND relname IN ('wake', 'relay_bookmark', 'late_message', 'late_below', 'bookmark_state', 'replay', 'archive_upload',
-                          'identity', 'identity_state', 'identity_history', 'place', 'inbox_failure', 'failing'));
+                          'identity', 'identity_state', 'identity_history', 'place', 'inbox_failure', 'failing', 'archive_state'));
     statement text;
 BEGIN
     FOR statement IN

@@ -23,7 +23,7 @@ CREATE TABLE IF NOT EXISTS outbox.place (
     is_own  boolean NOT NULL DEFAULT true,
     PRIMARY KEY (id)
 );
-ALTER TABLE outbox.place ADD COLUMN IF NOT EXISTS stamp text;
+ALTER TABLE outbox.place ADD COLUMN IF NOT EXISTS stamp text, ADD COLUMN IF NOT EXISTS archived_until timestamptz;
 CREATE TABLE IF NOT EXISTS outbox.archive_upload (
     id         uuid NOT NULL,
     expires_at timestamptz NOT NULL,

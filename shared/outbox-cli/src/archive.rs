@@ -8,7 +8,7 @@ mod read_ahead;
 
 use std::time::UNIX_EPOCH;
 
-pub(crate) use merge::{Merge, named_folder, size};
+pub(crate) use merge::{Merge, is_whole_archive, named_folder, size};
 use outbox::S3Location;
 use outbox_archive::{Archive, Contents, StoredObject};
 use outbox_ops::{ArchiveLine, Failure, read_time};

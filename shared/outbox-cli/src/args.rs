@@ -222,7 +222,7 @@ pub(crate) enum Verb {
     /// --pending selects waiting ones. Asks for confirmation unless you pass --yes. The
     /// message ids are recorded in outbox.audit. A group that a deleted message blocked continues.
     Discard(DiscardArgs),
-    /// Send earlier messages again, from the table or the archive
+    /// Send earlier messages again, from the table and the archive
     ///
     /// Inserts a copy of each selected message at the given rate, so keep it running until it has
     /// finished. Groups keep their order, and events their original time. If it is interrupted, the

@@ -104,8 +104,8 @@ pub use destinations::{ALL_DESTINATIONS, KnownDestination, KnownDestinations};
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{
     AfterStep, BodyOwners, ContinueErase, EndErase, Erase, Erased, ErasedInS3, ErasureEnd,
-    ErasureMatch, ErasureRow, ErasureState, ErasureStep, Handover, MadeBy, SearchPosition, Sought,
-    body_name,
+    ErasureMatch, ErasureRow, ErasureState, ErasureStep, Handover, MadeBy,
+    SearchPosition, Sought, body_name,
 };
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::VerbError;
@@ -127,8 +127,8 @@ pub use protocol::{Effect, Request};
 pub use receivers::{ReceiverAnswer, ReceiverCheck, WireAttribute, WireForm, WireMessage};
 pub use replay::archive_line::ArchiveLine;
 pub use replay::{
-    ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, Replay, ReplayIds, ReplayPreview,
-    ReplaySelection, ReplayState, Replayed, Replays,
+    ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, RenamedPart, Replay, ReplayIds,
+    ReplayPreview, ReplaySelection, ReplayState, Replayed, Replays,
 };
 pub use reply::Reply;
 pub use selection::MessageSelection;

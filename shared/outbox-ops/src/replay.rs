@@ -12,10 +12,14 @@
 //! The admin function does one short step for each request. The program `outbox` sends the steps,
 //! and reads the archive. So the console gets its reply to `replay` and `continue_replay` only when
 //! the replay has ended, and asks for `replays` meanwhile.
+//!
+//! With an archive, a replay reads the table too. Each step merges both by id (`step.rs`), so one
+//! position serves both, and the purge keeps the rows after that position.
 
 pub(crate) mod archive_line;
 mod pace;
 mod preview;
+mod refusals;
 mod selection;
 mod state;
 mod step;
@@ -24,6 +28,7 @@ use outbox_runtime::advice::Command;
 use outbox_store::Store;
 use outbox_store::statement::sql;
 pub use preview::ReplayPreview;
+pub use refusals::RenamedPart;
 use selection::ReplayPlan;
 pub use selection::{ReplayIds, ReplaySelection};
 use serde::{Deserialize, Serialize};
@@ -46,16 +51,22 @@ const DEFAULT_REPLAY_RATE: u32 = 100;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(default, deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Replay {
     /// Which messages.
     #[serde(flatten)]
     #[cfg_attr(feature = "args", command(flatten))]
     pub selection: MessageSelection,
-    /// Read purged messages from this archive, instead of the table
+    /// Also read the purged messages in this archive. An address with /dispatched reads only the
+    /// archive
     #[cfg_attr(feature = "args", arg(long, value_name = "s3://BUCKET/PREFIX"))]
     pub archive: Option<String>,
-    /// Also take messages that another outbox archived there, such as a deleted one of the same
-    /// name
+    /// Whether it reads the table as well as the archive. The program sets it from the address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub with_table: bool,
+    /// Read only the archive, with the messages that another outbox archived there, such as a
+    /// deleted one of the same name
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(feature = "args", arg(long, requires = "archive"))]
     pub other_outboxes: bool,
@@ -118,17 +129,26 @@ impl Replay {
             return Ok(Replayed { is_earlier: true, ..Replayed::of(earlier)? });
         }
 
-        let mut plan = ReplayPlan::of(self.as_counted(), store).await?;
+        let mut plan = ReplayPlan::of(self.as_counted(), self.with_table, store).await?;
         if let Some(counted) = &self.counted {
             plan.started_ms = plan.started_ms.min(counted.sent_by_ms);
             plan.last_id = plan.last_id.min(counted.last_counted_id().unwrap_or(i64::MAX));
         }
 
+        Box::pin(refusals::check(&plan, &store.own_past().await?, store)).await?;
+
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
-        let (request, after_id, plan) = (json!(self.request()), plan.after_id, json!(plan));
+        let (request, after_id, saved) = (json!(self.request()), plan.after_id, json!(plan));
         let start =
-            sql!("replay/start_replay.sql", request, plan, rate, after_id, actor, self.reason);
+            sql!("replay/start_replay.sql", request, saved, rate, after_id, actor, self.reason);
         let id = store.guarded(start).await?;
+        // The purge keeps its messages only from now on, and may have taken some since the check.
+        let identity = store.own_past().await?;
+        if let Some(problem) = refusals::reaches_archive(&plan.selection, &identity, store).await? {
+            let cancel = sql!("replay/cancel_replay.sql", id, actor, "a purge overtook its start");
+            store.guarded::<bool>(cancel).await?;
+            return usage(problem);
+        }
         Replayed::of(stored(store, id).await?)
     }
 

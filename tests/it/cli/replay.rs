@@ -9,7 +9,9 @@ use super::{command, sentence};
 use crate::database::statement;
 
 pub(super) mod archive;
+mod merged;
 mod order;
+mod refusals;
 
 /// Inserts `n` messages for `orders`, enqueued a minute apart and sent an hour ago. They cycle
 /// through the groups g0 to g2.
@@ -36,7 +38,7 @@ pub(super) async fn run(db: &Database, args: &str) -> Ended {
 }
 
 /// Runs a command, checks its exit code and returns its JSON output.
-pub(super) async fn reply(db: &Database, args: &str, code: i32) -> Value {
+pub(crate) async fn reply(db: &Database, args: &str, code: i32) -> Value {
     let ended = run(db, &format!("{args} --output json")).await;
     assert_eq!(ended.code, Some(code), "{args}: {}", ended.output);
     serde_json::from_str(&ended.stdout).unwrap()

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, UNIX_EPOCH};
 
 use folders::ArchiveFolder;
-pub(crate) use folders::named_folder;
+pub(crate) use folders::{is_whole_archive, named_folder};
 use outbox_archive::StoredObject;
-use outbox_ops::{ArchivedLine, Failure, ReplaySelection};
+use outbox_ops::{ArchivedLine, Failure, Moment, ReplaySelection};
 use outbox_store::Identity;
 
 use super::{ReadAhead, Whose, lines, whose};
@@ -63,10 +63,15 @@ impl Merge {
 
         // A message is dispatched on the day it was enqueued, or on any later one.
         let first_day = selection.earliest_sent_ms().map_or_default(day);
+        let last_day = match selection.messages.sent_until {
+            Some(Moment::At(ms)) => Some(day(ms)),
+            _ => None,
+        };
         let mut objects = BTreeMap::new();
         for (folder, listed) in folders.iter_mut().enumerate() {
             for object in std::mem::take(&mut listed.objects) {
-                if object.day >= first_day && object.last_id > after_id {
+                let is_too_late = last_day.as_ref().is_some_and(|last| object.day > *last);
+                if object.day >= first_day && !is_too_late && object.last_id > after_id {
                     let key = (object.first_id.max(after_id + 1), objects.len());
                     objects.insert(
                         key,

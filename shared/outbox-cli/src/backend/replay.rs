@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use outbox_ops::{
-    ArchivedBatch, ArchivedLine, BEFORE_FIRST_ID, ContinueReplay, Failure, Replay, ReplayPreview,
-    ReplaySelection, Replayed, Request,
+    ArchivedBatch, ArchivedLine, BEFORE_FIRST_ID, ContinueReplay, Failure, RenamedPart, Replay,
+    ReplayIds, ReplayPreview, ReplaySelection, Replayed, Request,
 };
 use outbox_runtime::advice::Command;
 use outbox_store::Identity;
 use tokio::time::{sleep, timeout};
 
 use super::Backend;
-use crate::archive::{Merge, location, named_folder, size};
+use crate::archive::{Merge, is_whole_archive, location, named_folder, size};
 use crate::output::messages;
 use crate::signals::unless_interrupted;
 use crate::wake::StepWaker;
@@ -25,13 +25,16 @@ const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
 
 impl Backend {
     /// For a source, turns the archive into that source's folder in it, unless it is a folder that
-    /// the outbox remembers.
+    /// the outbox remembers. It also decides whether the replay reads the table too.
     pub(crate) async fn in_own_archive(&self, replay: &Replay) -> Result<Replay, Failure> {
         let mut replay = replay.clone();
         if let (Some(address), Some(_)) = (&mut replay.archive, self.source()) {
             let identity = self.identity().await?;
             *address = named_folder(address, &identity, self.source(), replay.other_outboxes)?;
         }
+        // Another outbox's ids have nothing to do with this table's.
+        replay.with_table =
+            replay.archive.as_deref().is_some_and(is_whole_archive) && !replay.other_outboxes;
         Ok(replay)
     }
 
@@ -77,18 +80,24 @@ impl Backend {
         show: &dyn Fn(&ReplayPreview),
     ) -> Result<ReplayPreview, Failure> {
         let replay = &self.in_own_archive(replay).await?;
-        let mut counted = None;
+        let (mut counted, mut table_keys) = (None, Vec::new());
         let mut preview = loop {
             let step = Replay { dry_run: true, counted, ..replay.clone() };
-            let (preview, _): (ReplayPreview, _) =
+            let (mut preview, _): (ReplayPreview, _) =
                 self.step(Request::Replay(step.into()), actor).await?;
+            table_keys.append(&mut preview.table_keys);
             show(&preview);
             let Some(wait_ms) = preview.wait_ms() else { break preview };
             sleep(Duration::from_millis(wait_ms)).await;
             counted = Some(preview);
         };
 
-        if replay.archive.is_some() {
+        // The archive comes second, so that a message that is purged meanwhile is still counted.
+        if preview.selection.archive.is_some() {
+            let renamed = Box::pin(self.refuse_renamed(&preview)).await?;
+            let renamed = renamed.filter(|note| !preview.notes.contains(note));
+            preview.notes.extend(renamed);
+            table_keys.sort_unstable();
             let unfinished = preview.earlier.as_ref().filter(|earlier| !earlier.has_ended());
             let after_id = unfinished.map_or(BEFORE_FIRST_ID, |earlier| earlier.position);
             let identity = self.identity().await?;
@@ -97,7 +106,10 @@ impl Backend {
                     .await?;
             while let lines @ [_, ..] = &mut *merge.next().await? {
                 for line in lines {
-                    preview.add(line.id, std::mem::take(&mut line.destination));
+                    let key = ReplayPreview::key(line.id, line.message_id);
+                    if table_keys.binary_search(&key).is_err() {
+                        preview.add(line.id, std::mem::take(&mut line.destination));
+                    }
                 }
                 show(&preview);
             }
@@ -105,6 +117,22 @@ impl Backend {
         }
 
         Ok(preview)
+    }
+
+    /// Searches the archive for a message that was sent under another source name, as the dry
+    /// run's first step has searched the table. Returns a note if the ids are not chosen yet.
+    async fn refuse_renamed(&self, preview: &ReplayPreview) -> Result<Option<String>, Failure> {
+        if preview.earlier.is_some() {
+            return Ok(None);
+        }
+        let parts = RenamedPart::list(&preview.selection, &self.identity().await?);
+        for RenamedPart { selection, problem } in parts {
+            if !self.merge(&selection, BEFORE_FIRST_ID).await?.next().await?.is_empty() {
+                let is_chosen = selection.ids.is_some();
+                return if is_chosen { Err(Failure::usage(problem)) } else { Ok(Some(problem)) };
+            }
+        }
+        Ok(None)
     }
 
     /// Starts a replay, or finds the one that the same request started.
@@ -122,6 +150,11 @@ impl Backend {
                 ..ReplaySelection::default()
             };
             self.merge(&whole, BEFORE_FIRST_ID).await?;
+            if replay.ids == Some(ReplayIds::Same) {
+                let first_step = Replay { dry_run: true, counted: None, ..replay.clone() };
+                let (preview, _) = self.step(Request::Replay(first_step.into()), actor).await?;
+                Box::pin(self.refuse_renamed(&preview)).await?;
+            }
         }
         Ok(self.step(Request::Replay(replay.clone().into()), actor).await?.0)
     }

@@ -239,7 +239,7 @@ fn preview_text(preview: &ReplayPreview) -> String {
 /// `destination orders, enqueued since 2026-11-30T18:00:00.000Z, ..., ids new`
 fn selected(selection: &ReplaySelection) -> String {
     let own = [
-        ("from", selection.archive.clone()),
+        ("archive", selection.archive.clone()),
         ("with", selection.other_outboxes.then(|| "other outboxes".to_owned())),
         ("to", selection.to.clone()),
         ("ids", selection.ids.map(|ids| format!("{ids:?}").to_lowercase())),

@@ -42,7 +42,7 @@ function Choice({ query }) {
   return html`
     <form class="box" onSubmit=${preview}>
       <h2>Send dispatched messages again</h2>
-      <p>A message must match every filter that you fill in. Groups keep their order. After a lost queue, give its destination and the time of sending. Purged messages need the archive.</p>
+      <p>A message must match every filter that you fill in. Groups keep their order. After a lost queue, give its destination and the time of sending. With the archive, it also takes purged messages.</p>
       <div class="fields">
         <${DestinationField} label="Destination" name="destination" known=${known} defaultValue=${query.destination} />
         ${text("Type", "message_type")}
@@ -53,7 +53,7 @@ function Choice({ query }) {
         ${text("Sent until", "sent_until", "30m")}
         ${text("Enqueued since", "since", "2h or 2026-11-30T18:00Z")}
         ${text("Enqueued until", "until", "30m")}
-        ${text("Read from an archive", "archive", "s3://BUCKET/PREFIX")}
+        ${text("Archive (--archive)", "archive", "s3://BUCKET/PREFIX")}
         <${DestinationField} label="Send to" name="to" known=${known} placeholder="the same destination" />
       </div>
       ${idsField()}

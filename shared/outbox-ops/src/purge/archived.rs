@@ -77,6 +77,11 @@ pub(super) struct ArchivedRow {
 }
 
 impl PurgeableMessage {
+    /// When it was dispatched, in UTC. Without the zone, these texts sort as their times do.
+    pub(super) fn sent_at(&self) -> &str {
+        self.dispatched_at.trim_end_matches('Z')
+    }
+
     /// What to delete once this is archived.
     pub(super) fn row(&self) -> ArchivedRow {
         ArchivedRow { id: self.id, row_version: self.row_version.clone() }

@@ -6,6 +6,7 @@ use outbox_archive::{Archive, Object, ObjectBuilder};
 use outbox_store::{Error, Store, TimeLimits};
 use uuid::Uuid;
 
+use super::archive_state::ArchiveState;
 use super::archived::{ArchivedRow, PurgeableMessage, purge_archived, purgeable};
 use super::batch_size::PurgeBatchSize;
 use super::delete::{PurgeWindow, delete_window, purge_window};
@@ -245,12 +246,16 @@ impl<'a> PurgeRun<'a> {
         let messages = self.read(first_id).await?;
         let Some(last) = messages.last() else { return Ok(()) };
         self.object_end = last.id;
-        let n_lines = messages.iter().filter(|message| !message.is_erased).count();
+        let lines = || messages.iter().filter(|message| !message.is_erased);
+        let n_lines = lines().count();
+        let sent_until = lines().map(PurgeableMessage::sent_at).max().map_or_default(str::to_owned);
         let (object, rows) = object_of(messages, outbox);
         if let Some(object) = object {
             archive.put(object, self.limits.time_left().min(upload.time_left())).await?;
             self.report.objects += 1;
             self.report.archived += n_lines as u64;
+            let address = archive.location().to_string();
+            self.limits.in_time(ArchiveState::record(self.store, &address, &sent_until)).await?;
         }
         self.archived = rows;
         self.has_deleted_some = false;

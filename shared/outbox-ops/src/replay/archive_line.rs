@@ -5,6 +5,7 @@ use std::time::UNIX_EPOCH;
 use outbox_store::PROBE_DESTINATION;
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::moment::{Moment, read_time};
@@ -83,6 +84,22 @@ impl ArchiveLine<'_> {
                 *sent_since,
                 *sent_until,
             )
+    }
+
+    /// What a replay's filters compare, for `possible_copies.sql`.
+    pub fn summary(&self) -> Value {
+        json!({
+            "id": self.id,
+            "enqueued_as": self.enqueued_as,
+            "message_id": self.message_id,
+            "replay_id": self.replay_id,
+            "destination": self.destination,
+            "message_type": self.message_type,
+            "message_group": self.message_group,
+            "correlation_id": self.correlation_id,
+            "created_at": self.created_at,
+            "dispatched_at": self.dispatched_at,
+        })
     }
 
     /// The line as a replay sends it to the database, or `None` if its payload is no text.

@@ -7,13 +7,16 @@ use outbox_runtime::advice::{Command, for_a_shell};
 use outbox_store::{Identity, Store};
 use serde::{Deserialize, Serialize};
 use serde_with::{As, DisplayFromStr};
+use uuid::Uuid;
 
+use super::refusals;
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::destinations::knows_destination;
 use crate::failure::VerbError;
 use crate::list::missing::first_sent;
 use crate::moment::{Moment, time};
+use crate::purge::archive_state::ArchiveState;
 use crate::selection::walk::rest_ms;
 
 const MOST_IN_A_STEP: usize = 50_000;
@@ -49,6 +52,11 @@ pub struct ReplayPreview {
         with = "As::<Option<DisplayFromStr>>"
     )]
     last_id: Option<i64>,
+    /// With an archive: the [keys](Self::key) of the table's messages that this step has counted.
+    /// The program takes them, so that it doesn't count those again in the archive.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub table_keys: Vec<u64>,
     /// Set while the counts are incomplete. Send this reply back as `counted`.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,6 +81,12 @@ impl ReplayPreview {
         self.last_id.filter(|_| self.rest.is_none())
     }
 
+    /// A short hash of a message's two ids. A row's id alone can repeat after a restore.
+    pub fn key(id: i64, message_id: Uuid) -> u64 {
+        let (high, low) = message_id.as_u64_pair();
+        id.cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ high ^ low
+    }
+
     /// Counts one message.
     pub fn add(&mut self, id: i64, destination: String) {
         self.last_id = self.last_id.max(Some(id));
@@ -82,16 +96,21 @@ impl ReplayPreview {
 }
 
 impl Replay {
-    /// The first step only makes the plan. With an archive it is the last, because the program
-    /// counts there.
+    /// The first step only makes the plan, and the others count in the table. The program then
+    /// counts in the archive.
     pub(crate) async fn preview(&self, store: &Store) -> Result<ReplayPreview, VerbError> {
         self.check()?;
-        let Some(mut preview) = self.counted.clone() else { return self.begin(store).await };
+        let Some(mut preview) = self.counted.clone() else {
+            return Box::pin(self.begin(store)).await;
+        };
         let Some(Rest { plan, .. }) = preview.rest.take() else { return Ok(preview) };
+        let Some(range) = plan.table_range() else { return Ok(preview) };
         let started = Instant::now();
-        let range = (plan.after_id, plan.last_id);
         let walked = plan.sought().walk(store, range, MOST_IN_A_STEP).await?;
         for message in walked.found {
+            if plan.selection.archive.is_some() {
+                preview.table_keys.push(ReplayPreview::key(message.id, message.message_id));
+            }
             preview.add(message.id, message.destination);
         }
         let plan = ReplayPlan { after_id: walked.to_id, ..plan };
@@ -105,12 +124,18 @@ impl Replay {
         let unfinished = earlier.as_ref().filter(|earlier| earlier.ended_ms.is_none());
         let plan = match unfinished {
             Some(replay) => ReplayPlan { after_id: replay.position, ..replay.plan()? },
-            None => ReplayPlan::of(self.request(), store).await?,
+            None => ReplayPlan::of(self.request(), self.with_table, store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
 
         let identity = store.own_past().await?;
-        let mut notes = notes(&plan.selection, &identity, store).await?;
+        let mut notes = notes(&plan, &identity, store).await?;
+        if earlier.is_none() {
+            notes.extend(refusals::check(&plan, &identity, store).await?);
+        }
+        if plan.table_ids.is_some() {
+            notes.extend(self.table_was_replayed(store).await?);
+        }
         notes.extend(self.selection.day_left_out());
         notes.extend(other_unfinished(unfinished, store).await?);
         notes.extend(copies_left_out(&plan.selection, store).await?);
@@ -124,8 +149,23 @@ impl Replay {
             earlier: earlier.map(Replayed::of).transpose()?,
             sent_by_ms: plan.started_ms,
             last_id: None,
-            rest: self.archive.is_none().then_some(Rest { plan, wait_ms: 0 }),
+            table_keys: Vec::new(),
+            rest: plan.table_range().map(|_| Rest { plan, wait_ms: 0 }),
         })
+    }
+
+    /// The operator may have added the archive after a replay that lacked it.
+    async fn table_was_replayed(&self, store: &Store) -> Result<Option<String>, VerbError> {
+        let Some(earlier) = Self { archive: None, ..self.clone() }.earlier(store).await? else {
+            return Ok(None);
+        };
+        Ok((earlier.n_messages > 0 && earlier.plan()?.selection.archive.is_none()).then(|| {
+            format!(
+                "Replay {} has copied the table's part already, and this one copies it again. To \
+                 read only the archive, add /dispatched to its address.",
+                earlier.id
+            )
+        }))
     }
 }
 
@@ -172,10 +212,11 @@ async fn copies_left_out(
 }
 
 async fn notes(
-    selection: &ReplaySelection,
+    plan: &ReplayPlan,
     identity: &Identity,
     store: &Store,
 ) -> Result<Vec<String>, VerbError> {
+    let selection = &plan.selection;
     let choices = selection.ids.map_or(vec![ReplayIds::Same, ReplayIds::New], |ids| vec![ids]);
     let mut notes: Vec<_> = choices.into_iter().map(|ids| ids.consequences().to_owned()).collect();
 
@@ -188,7 +229,10 @@ async fn notes(
         ));
     }
 
-    if selection.archive.is_none() {
+    // With ids, the count shows whether any message is missing.
+    if plan.table_range().is_none() {
+        notes.push("This reads only the archive, and leaves out the table's messages.".to_owned());
+    } else if selection.archive.is_none() && selection.messages.row_ids.is_none() {
         notes.extend(purged(selection.earliest_sent_ms(), identity, store).await?);
     }
     Ok(notes)
@@ -206,9 +250,15 @@ async fn purged(
     }
 
     let start = first.map(|at| format!("The table starts with messages sent at {at}."));
-    let Some(archive) = identity.archives.first() else { return Ok(since_ms.and(start)) };
+    let archives = ArchiveState::list(store, identity).await?;
+    let may_have_some = |it: &&ArchiveState| {
+        let ends_before = it.until_ms.is_some_and(|until_ms| Some(until_ms) < since_ms);
+        !it.is_unused && !ends_before && identity.archives.contains(&it.address)
+    };
+    let Some(archive) = archives.iter().find(may_have_some) else { return Ok(since_ms.and(start)) };
     Ok(Some(format!(
-        "{}Purged messages need a replay of their own, from the archive {archive}. Run that one first.",
-        start.map_or_default(|start| start + " ")
+        "{}This leaves out purged messages. To replay those too, add --archive {}",
+        start.map_or_default(|start| start + " "),
+        for_a_shell(&archive.address)
     )))
 }

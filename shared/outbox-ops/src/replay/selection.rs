@@ -90,6 +90,18 @@ impl ReplaySelection {
         let starts = [self.messages.since, self.messages.sent_since];
         starts.into_iter().filter_map(|start| start?.timestamp_ms()).max()
     }
+
+    /// The part of it that was sent in this period, unless that is surely empty. It needs fixed
+    /// times, and both ends are included.
+    pub(super) fn sent_between(&self, first_ms: Option<i64>, last_ms: i64) -> Option<Self> {
+        let given_end = self.messages.sent_until.and_then(Moment::timestamp_ms);
+        let last_ms = given_end.map_or(last_ms, |end| end.min(last_ms));
+        let first_ms = first_ms.max(self.earliest_sent_ms());
+        let mut part = self.clone();
+        part.messages.sent_since = first_ms.map(Moment::At);
+        part.messages.sent_until = Some(Moment::At(last_ms));
+        (first_ms <= Some(last_ms)).then_some(part)
+    }
 }
 
 /// The column `plan` of `outbox.replay`. The SQL functions read `selection`, and its fields `to`
@@ -102,11 +114,16 @@ pub(super) struct ReplayPlan {
     /// Plans that 0.7.0 to 0.11.0 have saved may call it `end_id`.
     #[serde(alias = "end_id")]
     pub(super) last_id: i64,
+    /// Set if it reads the table as well as the archive: the ids to search there, after the first
+    /// and up to the second. The purge keeps them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) table_ids: Option<(i64, i64)>,
 }
 
 impl ReplayPlan {
     pub(super) async fn of(
         mut selection: ReplaySelection,
+        with_table: bool,
         store: &Store,
     ) -> Result<Self, VerbError> {
         let started_ms = clock_ms(store).await?;
@@ -119,21 +136,27 @@ impl ReplayPlan {
         *messages = messages.fixed_at(started_ms);
         messages.until.get_or_insert(Moment::At(started_ms));
 
-        if selection.archive.is_some() {
-            return Ok(Self {
-                selection,
-                started_ms,
-                after_id: BEFORE_FIRST_ID,
-                last_id: i64::MAX,
-            });
-        }
-
         let (mut after_id, mut last_id) = id_range(store, since_ms).await?;
         if let Some(ids) = named_ids(store, &selection.messages.clone().into()).await? {
             last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
             after_id = ids.iter().min().map_or(after_id, |first| first - 1);
         }
-        Ok(Self { selection, started_ms, after_id, last_id })
+        if selection.archive.is_none() {
+            return Ok(Self { selection, started_ms, after_id, last_id, table_ids: None });
+        }
+        // The archive may have lower and higher ids than the table.
+        let table_ids = with_table.then_some((after_id, last_id));
+        Ok(Self { selection, started_ms, after_id: BEFORE_FIRST_ID, last_id: i64::MAX, table_ids })
+    }
+
+    /// The ids to search in the table, after the first and up to the second. `None` if it reads
+    /// only the archive.
+    pub(super) fn table_range(&self) -> Option<(i64, i64)> {
+        if self.selection.archive.is_none() {
+            return Some((self.after_id, self.last_id));
+        }
+        let (after_id, last_id) = self.table_ids?;
+        Some((after_id.max(self.after_id), last_id.min(self.last_id)))
     }
 
     /// A message that was still pending at the start is left out, because its first copy is only

@@ -109,9 +109,9 @@ impl StoredReplay {
         store.guarded(sql!("replays.sql", id, request, most)).await
     }
 
-    /// Whether it reads the table, and not the archive.
+    /// Whether it reads the table, alone or with the archive.
     pub(crate) fn reads_table(&self) -> bool {
-        self.plan["selection"]["archive"].is_null()
+        self.plan["selection"]["archive"].is_null() || !self.plan["table_ids"].is_null()
     }
 
     pub(super) fn plan(&self) -> Result<ReplayPlan, VerbError> {

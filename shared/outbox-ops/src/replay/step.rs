@@ -1,4 +1,7 @@
 //! One step of a replay: find the next messages, see how many may go, and copy those.
+//!
+//! The ids in the table and in the archive interleave, because a message that was sent late is
+//! purged late. A message can also be in both. So a step goes only as far as it has seen both.
 
 use std::time::Instant;
 
@@ -13,7 +16,7 @@ use super::selection::ReplayPlan;
 use super::state::{Replayed, StoredReplay};
 use super::{check_rate, stored, usage};
 use crate::failure::VerbError;
-use crate::selection::walk::rest_ms;
+use crate::selection::walk::{Found, rest_ms};
 
 /// Short, so that copies arrive evenly between live messages.
 const BETWEEN_STEPS_MS: u64 = 50;
@@ -29,7 +32,7 @@ pub struct ContinueReplay {
     /// Changes its rate.
     #[serde(default)]
     pub rate: Option<u32>,
-    /// For a replay from the archive. Without it, such a replay only reports its position.
+    /// For a replay with an archive. Without it, such a replay only reports its position.
     #[serde(default)]
     pub archived: Option<ArchivedBatch>,
 }
@@ -101,8 +104,11 @@ impl ContinueReplay {
         };
         let started = Instant::now();
         let next = match (&facts.plan.selection.archive, &self.archived) {
-            (None, None) => facts.next_of_table(store).await?,
-            (Some(_), Some(batch)) if batch.after == replay.position => facts.next_of(batch)?,
+            (None, None) => facts.next(store, &[], true).await?,
+            (Some(_), Some(batch)) if batch.after == replay.position => {
+                let (lines, is_last) = batch.up_to(facts.plan.last_id)?;
+                facts.next(store, lines, is_last).await?
+            }
             (Some(_), _) => return Ok((Replayed::of(replay)?, false)),
             (None, Some(_)) => return usage(format!("replay {} reads no archive", self.id)),
         };
@@ -120,67 +126,101 @@ impl ContinueReplay {
     }
 }
 
+impl ArchivedBatch {
+    /// Its lines up to that id, and whether they are the last. The purge may have archived more
+    /// since the count.
+    fn up_to(&self, last_id: i64) -> Result<(&[ArchivedLine], bool), VerbError> {
+        let Self { after, lines, is_last } = self;
+        if !lines.is_sorted_by_key(|line| line.id) || lines.iter().any(|line| line.id <= *after) {
+            return usage("the archive's lines must follow the position, in order of id");
+        }
+        let counted = lines_up_to(lines, last_id);
+        Ok((counted, *is_last || counted.len() < lines.len()))
+    }
+}
+
+fn lines_up_to(lines: &[ArchivedLine], last_id: i64) -> &[ArchivedLine] {
+    &lines[..lines.partition_point(|line| line.id <= last_id)]
+}
+
+/// Whether the archive has this row too. After a restore, its id alone may be another message's.
+fn has_line(lines: &[ArchivedLine], row: &Found) -> bool {
+    let from_its_id = &lines[lines.partition_point(|line| line.id < row.id)..];
+    lines_up_to(from_its_id, row.id).iter().any(|line| line.message_id == row.message_id)
+}
+
 impl StepFacts<'_> {
-    async fn next_of_table(&self, store: &Store) -> Result<PlannedStep, VerbError> {
-        let range = (self.replay.position, self.plan.last_id);
-        // One more shows whether these are the last.
-        let walked = self.plan.sought().walk(store, range, self.allowance() + 1).await?;
-        let candidates: Vec<_> = (walked.found.iter())
-            .map(|found| NextCopy {
-                destination: self.destination_of(&found.destination),
-                message_group: found.message_group.as_deref(),
-                n_bytes: usize::try_from(found.n_bytes).unwrap_or_default(),
-            })
-            .collect();
+    /// Merges the archive's next lines with the table's messages among them.
+    async fn next(
+        &self,
+        store: &Store,
+        lines: &[ArchivedLine],
+        are_last_lines: bool,
+    ) -> Result<PlannedStep, VerbError> {
+        let position = self.replay.position;
+        let lines_end =
+            if are_last_lines { i64::MAX } else { lines.last().map_or(position, |it| it.id) };
+        let (mut rows, seen_to) = self.rows_up_to(store, lines_end).await?;
+        let lines = lines_up_to(lines, seen_to);
+        rows.retain(|row| !has_line(lines, row));
+
+        let of_rows = rows.iter().map(|row| {
+            let n_bytes = usize::try_from(row.n_bytes).unwrap_or_default();
+            (row.id, self.copy_of(&row.destination, row.message_group.as_deref(), n_bytes))
+        });
+        let of_lines = lines.iter().map(|line| {
+            let n_bytes = line.payload.len();
+            (line.id, self.copy_of(&line.destination, line.message_group.as_deref(), n_bytes))
+        });
+        let mut candidates: Vec<_> = of_rows.chain(of_lines).collect();
+        candidates.sort_by_key(|(id, _)| *id);
+        let (ids, candidates): (Vec<_>, Vec<_>) = candidates.into_iter().unzip();
         let admitted = admit(&candidates, &self.unsent, self.allowance());
-        let (copied, waiting) = walked.found.split_at(admitted.n_messages);
+
+        // Two messages can have one id if the ids were restarted, and the position can't lie
+        // between the two.
+        let last_copied = ids[..admitted.n_messages].last().copied().unwrap_or(position);
+        let waiting = ids.iter().find(|&&id| id > last_copied);
+        let is_last = waiting.is_none() && seen_to == i64::MAX;
+        let to_position = match waiting {
+            Some(id) => id - 1,
+            None if is_last => last_copied.max(self.plan.table_range().map_or(position, |it| it.1)),
+            None => seen_to,
+        };
+        let copied_lines = lines_up_to(lines, to_position);
         Ok(PlannedStep {
-            to_position: waiting.first().map_or(walked.to_id, |next| next.id - 1),
-            is_last: walked.is_last && waiting.is_empty(),
-            ids: copied.iter().map(|found| found.id).collect(),
-            lines: None,
+            to_position,
+            is_last,
+            ids: rows.iter().map(|row| row.id).filter(|&id| id <= to_position).collect(),
+            lines: (!copied_lines.is_empty()).then(|| json!(copied_lines)),
             is_blocked: admitted.is_blocked,
         })
     }
 
-    fn next_of(&self, batch: &ArchivedBatch) -> Result<PlannedStep, VerbError> {
-        let ArchivedBatch { after, lines, is_last } = batch;
-        if !lines.is_sorted_by_key(|line| line.id) || lines.iter().any(|line| line.id <= *after) {
-            return usage("the archive's lines must follow the position, in order of id");
-        }
-        // The purge may have archived more since the count.
-        let (lines, uncounted) =
-            lines.split_at(lines.partition_point(|it| it.id <= self.plan.last_id));
-        let is_last = *is_last || !uncounted.is_empty();
-
-        let candidates: Vec<_> = (lines.iter())
-            .map(|line| NextCopy {
-                destination: self.destination_of(&line.destination),
-                message_group: line.message_group.as_deref(),
-                n_bytes: line.payload.len(),
-            })
-            .collect();
-        let admitted = admit(&candidates, &self.unsent, self.allowance());
-        let to_position = lines[..admitted.n_messages].last().map_or(*after, |line| line.id);
-        // An archive can have an id twice if the ids were restarted, and the position can't lie
-        // between the two.
-        let (copied, waiting) = lines.split_at(lines.partition_point(|it| it.id <= to_position));
-
-        Ok(PlannedStep {
-            to_position,
-            is_last: is_last && waiting.is_empty(),
-            ids: Vec::new(),
-            lines: Some(json!(copied)),
-            is_blocked: admitted.is_blocked,
-        })
+    /// The table's next messages, and the id up to which there is no other. That is `end` once the
+    /// search has reached it.
+    async fn rows_up_to(&self, store: &Store, end: i64) -> Result<(Vec<Found>, i64), VerbError> {
+        let range = (self.plan.table_range())
+            .map(|(after_id, last_id)| (after_id.max(self.replay.position), last_id.min(end)))
+            .filter(|(after_id, last_id)| after_id < last_id);
+        let Some(range) = range else { return Ok((Vec::new(), end)) };
+        // One more shows whether these are the last.
+        let walked = self.plan.sought().walk(store, range, self.allowance() + 1).await?;
+        Ok((walked.found, if walked.is_last { end } else { walked.to_id }))
     }
 
     fn allowance(&self) -> usize {
         allowance(self.replay.saved_seconds, self.rate)
     }
 
-    fn destination_of<'a>(&'a self, original: &'a str) -> &'a str {
-        self.plan.selection.to.as_deref().unwrap_or(original)
+    fn copy_of<'a>(
+        &'a self,
+        destination: &'a str,
+        message_group: Option<&'a str>,
+        n_bytes: usize,
+    ) -> NextCopy<'a> {
+        let destination = self.plan.selection.to.as_deref().unwrap_or(destination);
+        NextCopy { destination, message_group, n_bytes }
     }
 
     /// Does nothing if the replay has ended or moved since it was read.

@@ -5,8 +5,8 @@
 --   $3 bigint   most replays to return. The certain ones come first, and then the latest.
 -- Returns the columns of audit_of.sql.
 -- A replay records no ids. It has copied what walk.sql finds up to its position, unless outbox.step_replay left that out as erased.
--- That is not certain if its row in outbox.replay was deleted, if it read the archive, or if the message has left the table. Such a
--- message is found only in the replays that name it.
+-- That is not certain if its row in outbox.replay was deleted, if it read only the archive, or if the message has left the table.
+-- Such a message is found only in the replays that name it.
 -- Uses message_pkey, audit_pkey, audit_erasure_idx and audit_without_ids_idx.
 WITH subject AS MATERIALIZED (
     SELECT m.id, m.enqueued_as, m.message_id, m.destination, m.message_type, m.last_error_code, m.replay_id, m.created_at,
@@ -70,7 +70,7 @@ found AS (
     JOIN subject AS s ON s.replay_id = r.id
     UNION ALL
     SELECT r.id, s.id,
-           r.plan IS NOT NULL AND NOT r.selection ? 'archive' AND (s.erased_at <= r.stepped_at) IS NOT TRUE
+           r.plan IS NOT NULL AND (NOT r.selection ? 'archive' OR r.plan ? 'table_ids') AND (s.erased_at <= r.stepped_at) IS NOT TRUE
     FROM replay AS r
     CROSS JOIN LATERAL jsonb_to_record(r.selection) AS wanted (
         row_ids jsonb, message_id uuid, destination text, message_type jsonb, message_group text, correlation_id text, code text,

@@ -52,6 +52,7 @@ const PURGE: &[Right] = &[
     ("EXECUTE", "record_identity", ""),
     ("EXECUTE", "record_place", ""),
     ("EXECUTE", "record_purge", ""),
+    ("EXECUTE", "record_archived", ""),
     ("SELECT", "archive_upload", ""),
     ("INSERT", "archive_upload", ""),
     ("DELETE", "archive_upload", ""),

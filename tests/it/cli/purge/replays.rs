@@ -46,7 +46,7 @@ async fn they_stay_until_the_replay_has_finished_and_are_archived_only_then() {
 }
 
 #[tokio::test]
-async fn a_cancelled_replay_and_one_from_the_archive_keep_nothing() {
+async fn a_cancelled_replay_and_one_from_the_archive_alone_keep_nothing() {
     let db = Database::fresh().await;
     sent(&db, 8).await;
     let id = interrupt_a_replay(&db).await;

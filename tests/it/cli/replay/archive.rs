@@ -11,8 +11,14 @@ use super::{copies, n_copies, operator, replay, reply, run, sent};
 
 /// Archives and deletes every dispatched message.
 pub(crate) async fn purge(db: &Database, bucket: &Bucket) {
+    purge_after(db, bucket, 0).await;
+}
+
+/// Archives and deletes the messages that were dispatched over this many hours ago.
+pub(crate) async fn purge_after(db: &Database, bucket: &Bucket, hours: u32) {
     let mut purge = operator(db, "purge").await;
-    purge.env("OUTBOX_ARCHIVE", bucket.archive_url()).env("OUTBOX_RETENTION_HOURS", "0");
+    purge.env("OUTBOX_ARCHIVE", bucket.archive_url());
+    purge.env("OUTBOX_RETENTION_HOURS", hours.to_string());
     let ended = Process::start(purge).ended().await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
 }
@@ -156,11 +162,15 @@ async fn an_old_delayed_or_dead_message_does_not_hide_that_others_were_purged() 
         CASE i WHEN 1 THEN 'refused' END, CASE i WHEN 2 THEN now() - interval '30 minutes' END";
     db.fill(2, "destination, created_at, dead_at, dead_reason, dispatched_at", values).await;
 
-    for (filter, code, has_note) in
-        [("--sent-since 2h", 0, true), ("--since 2h", 1, true), ("--sent-since 10m", 1, false)]
+    for filter in ["--sent-since 2h", "--since 2h"] {
+        let ended = run(&db, &format!("replay --dry-run {filter}")).await;
+        let names_archive = ended.output.contains(&bucket.archive_url());
+        assert!(ended.code == Some(2) && names_archive, "{filter}: {}", ended.output);
+    }
+    for (filter, has_note) in
+        [("--destination orders", true), ("--sent-since 50m", false), ("4", false)]
     {
-        let notes =
-            reply(&db, &format!("replay --dry-run {filter}"), code).await["notes"].to_string();
+        let notes = reply(&db, &format!("replay --dry-run {filter}"), 0).await["notes"].to_string();
         assert_eq!(notes.contains(&bucket.archive_url()), has_note, "{filter}: {notes}");
     }
 }

@@ -5,7 +5,7 @@ use outbox_tests::{Bucket, Database, Queue};
 use crate::cli::via::runbook::reader::{Shell, blocks};
 
 #[tokio::test]
-async fn a_replay_from_the_archive_and_one_from_the_table_copy_each_message_once() {
+async fn a_replay_with_the_archive_copies_the_purged_messages_and_the_tables() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     db.run(
         "INSERT INTO outbox.message (destination, message_type, payload, created_at, dispatched_at)
@@ -21,7 +21,6 @@ async fn a_replay_from_the_archive_and_one_from_the_table_copy_each_message_once
 
     let [replay] = blocks("docs/operating/replay.md", "From the archive");
     shell.follow(&replay.replace("s3://BUCKET/PREFIX", &archive)).await;
-    shell.follow(&replay.replace("--archive s3://BUCKET/PREFIX", "")).await;
     let copies = "SELECT string_agg(payload, ' ' ORDER BY id) FROM outbox.message WHERE replay_id IS NOT NULL";
     assert_eq!(db.value::<String>(copies).await, "archived kept");
 }

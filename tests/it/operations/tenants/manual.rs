@@ -118,6 +118,8 @@ async fn the_documented_commands_take_a_tenant_from_creation_to_deletion() {
         "acme.fifo: pending during the clone",
         "apex.fifo: pending during the move",
         "apex.fifo: archived",
+        "apex.fifo: pending during the clone",
+        "apex.fifo: pending during the move",
     ];
     assert_eq!(sent, expected);
 }

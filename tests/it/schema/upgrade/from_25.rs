@@ -95,3 +95,24 @@ async fn a_table_inbox_failure_of_the_application_is_not_taken_over() {
         assert!(refusal.contains("table outbox.inbox_failure"), "{tool:?}: {refusal}");
     }
 }
+
+/// Each outbox was first used 100 days ago, except the last. Its purge keeps messages for 30 days.
+#[tokio::test]
+async fn the_upgrade_estimates_how_far_the_archive_reaches_from_the_purges_runs() {
+    for (n_archived, age_days, expected) in [(5, 100, Some(31)), (0, 100, Some(36)), (0, 10, None)]
+    {
+        let db = at_version(25).await;
+        db.run(&format!(
+            "INSERT INTO outbox.identity (id, server, database_oid, schema_name, table_oid, names, unsure_ids, created_ms)
+             VALUES (gen_random_uuid(), '', 0, '', 0, '{{}}', '{{}}', extract(epoch FROM now() - interval '{age_days} days') * 1000);
+             INSERT INTO outbox.run (function, run_by, started_at, ended_at, report)
+             SELECT 'purge', 'test', at, at, jsonb_build_object('archive', 's3://b', 'archived', n, 'retention_seconds', 30 * 86400)
+             FROM (VALUES (6, 0), (1, {n_archived}), (0, 0)) AS run (days, n), LATERAL (SELECT now() - days * interval '24 hours') AS ran (at)"
+        ))
+        .await;
+        Tool::Psql.upgrade(&db).await.unwrap();
+        let days = "SELECT CASE WHEN isfinite(archived_until) THEN round(extract(epoch FROM now() - archived_until) / 86400)::int END
+                    FROM outbox.archive_state WHERE NOT is_unused";
+        assert_eq!(db.value::<Option<i32>>(days).await, expected);
+    }
+}

@@ -43,6 +43,11 @@ pub(crate) fn named_folder(
     Ok(own(root)? + days)
 }
 
+/// Whether the address names an archive, and not its folder `dispatched` or some days in there.
+pub(crate) fn is_whole_archive(address: &str) -> bool {
+    split(address.trim_end_matches('/')).1.is_empty()
+}
+
 /// Lists the named folder first. Also returns notes about the others.
 pub(super) async fn list(
     named: &str,
@@ -79,7 +84,7 @@ pub(super) async fn list(
                 }
                 Err(error) => {
                     return Err(failure(error).and(&format!(
-                        "this outbox has used that archive too. To leave it out, name {root}{DISPATCHED} as the archive"
+                        "this outbox has used that archive too. To read neither it nor the table, name {root}{DISPATCHED} as the archive"
                     )));
                 }
             }
@@ -94,6 +99,11 @@ pub(super) async fn list(
         )
     }));
     if folders.iter().all(|folder| folder.objects.is_empty()) {
+        // The address is right, and the table may have every message.
+        if reads_all && days.is_empty() {
+            notes.push(format!("The archive {named} has no objects."));
+            return Ok((folders, notes));
+        }
         let more = if notes.is_empty() { String::new() } else { format!(". {}", notes.join(" ")) };
         return Err(Failure::problem(format!("there is no archive at {named}{more}")));
     }

@@ -2,6 +2,7 @@
 //! ids or keys.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 /// The folder of the bucket that has each tenant's archive.
 pub(super) const ARCHIVE: &str = "archive";
@@ -36,6 +37,13 @@ pub(super) struct Message {
     pub(super) correlation_id: &'static str,
     pub(super) kind: Kind,
     pub(super) is_replayed: bool,
+    /// The [`name_number`] of the source that sent it.
+    pub(super) sent_as: Option<u64>,
+}
+
+/// Stands for a source's name, so that a message can be copied.
+pub(super) fn name_number(name: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +109,7 @@ impl Model {
                 *status = Status::Dead;
             } else {
                 *status = Status::Dispatched;
+                message.sent_as = Some(name_number(name));
                 sent.push(message.secret);
             }
         }

@@ -7,7 +7,7 @@ use outbox_tests::Process;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::model::{ARCHIVE, Kind, Message, Origin, Status, Stored};
+use super::model::{ARCHIVE, Kind, Message, Origin, Status, Stored, name_number};
 use super::world::{Tenant, World};
 
 const GROUPS: [&str; 2] = ["customer-ada", "customer-bob"];
@@ -61,7 +61,8 @@ impl World {
         if self.left_behind.iter().any(|it| it.place == ARCHIVE && it.name == *name) {
             self.cases.insert("replayed beside another tenant's archive");
         }
-        let messages = model.archived().map(|it| it.message).collect();
+        let archived = model.archived().map(|it| it.message);
+        let messages = archived.chain(model.with_status(Status::Dispatched)).collect();
         self.replay(tenant, &format!(" --archive {}", self.address(ARCHIVE)), messages).await;
     }
 
@@ -143,7 +144,8 @@ impl World {
         for (group, correlation_id) in GROUPS.into_iter().zip(correlation_ids) {
             let secret = self.new_number();
             let Tenant { schema, model, .. } = &mut self.tenants[tenant];
-            let message = Message { secret, group, correlation_id, kind, is_replayed: false };
+            let message =
+                Message { secret, group, correlation_id, kind, is_replayed: false, sent_as: None };
             model.rows.push((message, Status::Pending));
             model.n_enqueued += 1;
             let message_id = Uuid::from_u128(model.n_enqueued);
@@ -198,6 +200,14 @@ impl World {
     async fn replay(&mut self, tenant: usize, from: &str, messages: Vec<Message>) {
         let ids = if self.rng.bool() { "same" } else { "new" };
         let how = "--destination orders --rate 10000 --again --yes --reason bug";
+        let name = &self.tenants[tenant].name;
+        let is_renamed = |it: &Message| !it.is_replayed && it.sent_as != Some(name_number(name));
+        let ids = if ids == "same" && messages.iter().any(is_renamed) {
+            self.outbox(tenant, &format!("replay {how} --ids same{from}"), 2).await;
+            "new"
+        } else {
+            ids
+        };
         self.outbox(tenant, &format!("replay {how} --ids {ids}{from}"), 0).await;
         self.tenants[tenant].model.replay(messages);
         self.relay(tenant).await;

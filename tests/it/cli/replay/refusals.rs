@@ -1,0 +1,121 @@
+//! A replay that would leave out archived messages, or repeat a renamed source's work, is refused.
+
+use outbox_tests::{Bucket, Database, Ended, Process};
+use serde_json::json;
+
+use super::archive::purge_after;
+use super::{copies, n_copies, operator, replay, run, sent};
+
+#[tokio::test]
+async fn a_range_that_starts_among_archived_messages_is_refused_and_both_ways_on_work() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    sent(&db, 4).await;
+    db.run(
+        "UPDATE outbox.message SET created_at = now() - (11 - id * 2) * interval '1 day';
+         UPDATE outbox.message SET dispatched_at = created_at + interval '1 hour'",
+    )
+    .await;
+    purge_after(&db, &bucket, 6 * 24).await;
+    // A longer retention brings nothing back.
+    purge_after(&db, &bucket, 90 * 24).await;
+
+    let mut advice = String::new();
+    for args in ["--yes --since 14days", "--yes --sent-since 7days", "--dry-run --since 14days"] {
+        let ended = run(&db, &format!("replay --reason bug --ids new {args}")).await;
+        assert_eq!(ended.code, Some(2), "{}", ended.output);
+        advice = ended.output;
+    }
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.replay").await, 0);
+
+    let value_of =
+        |option| advice.split_whitespace().skip_while(|it| *it != option).nth(1).unwrap();
+    replay(&db, &format!("--ids new --sent-since {}", value_of("--sent-since"))).await;
+    replay(&db, &format!("--ids new --since 14days --archive {}", value_of("--archive"))).await;
+    assert_eq!(copies(&db).await, "3 4 1 2 3 4");
+}
+
+#[tokio::test]
+async fn a_replay_whose_messages_are_archived_while_it_starts_is_cancelled() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    sent(&db, 2).await;
+    let holder = db.connect().await;
+    holder.batch_execute("BEGIN; LOCK outbox.replay IN SHARE MODE").await.unwrap();
+    let (ended, ()) = tokio::join!(
+        run(&db, "replay --yes --reason bug --ids new --since 1day"),
+        async {
+            db.lock_waits(1).await;
+            db.run(&format!(
+            "SELECT outbox.record_place('archive', '{0}'); SELECT outbox.record_archived('{0}', now())",
+            bucket.archive_url()
+        ))
+        .await;
+            holder.batch_execute("COMMIT").await.unwrap();
+        }
+    );
+    assert!(ended.code == Some(2) && ended.output.contains("--archive"), "{}", ended.output);
+    assert!(db.value::<bool>("SELECT is_cancelled FROM outbox.replay").await);
+}
+
+fn sources(name: &str) -> String {
+    json!([{"name": name, "schema": "outbox"}]).to_string()
+}
+
+async fn as_source(db: &Database, name: &str, args: &str, code: i32) -> Ended {
+    let mut command = operator(db, &format!("--source {name} {args}")).await;
+    command.env("OUTBOX_SOURCES", sources(name));
+    let ended = Process::start(command).ended().await;
+    assert_eq!(ended.code, Some(code), "{name} {args}: {}", ended.output);
+    ended
+}
+
+async fn send_now(db: &Database, destination: &str) {
+    db.run(&format!(
+        "INSERT INTO outbox.message (destination, message_type, payload, dispatched_at) VALUES ('{destination}', 't', '{destination}', now())"
+    ))
+    .await;
+}
+
+const REPLAY: &str = "replay --yes --again --reason bug";
+
+#[tokio::test]
+async fn the_same_ids_are_refused_only_for_messages_that_were_sent_under_another_name() {
+    for is_archived in [false, true] {
+        let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+        let (archive, same) = (bucket.archive_url(), format!("{REPLAY} --ids same"));
+        for (name, destination) in [("acme", "first"), ("apex", "second"), ("acme", "third")] {
+            // It matches nothing, and only records the name.
+            as_source(&db, name, &format!("{REPLAY} --ids new --type none"), 1).await;
+            send_now(&db, destination).await;
+        }
+        let mut rest = String::new();
+        if is_archived {
+            let mut purge = operator(&db, "--source acme purge").await;
+            purge.env("OUTBOX_SOURCES", sources("acme")).env("OUTBOX_ARCHIVE", &archive);
+            purge.env("OUTBOX_RETENTION_HOURS", "0");
+            assert_eq!(Process::start(purge).ended().await.code, Some(0));
+            rest = format!(" --archive {archive}");
+        }
+
+        let preview = as_source(&db, "acme", &format!("replay --dry-run --type t{rest}"), 0).await;
+        assert!(preview.stdout.contains("as the source apex"), "{}", preview.output);
+        as_source(&db, "acme", &format!("replay --dry-run --ids same --type t{rest}"), 2).await;
+        let refusal = as_source(&db, "acme", &format!("{same} --type t{rest}"), 2).await.output;
+        assert_eq!(n_copies(&db).await, 0);
+
+        let renamed_at = refusal.split(" renamed at ").nth(1).unwrap().split(". ").next().unwrap();
+        as_source(&db, "acme", &format!("{same} --sent-since {renamed_at}{rest}"), 0).await;
+        as_source(&db, "acme", &format!("{same} --destination first{rest}"), 0).await;
+        as_source(&db, "acme", &format!("{REPLAY} --ids new --destination second{rest}"), 0).await;
+        assert_eq!(copies(&db).await, "third first second");
+    }
+}
+
+#[tokio::test]
+async fn a_single_outbox_keeps_its_ids_only_as_the_source_default() {
+    for (name, code) in [("default", 0), ("acme", 2)] {
+        let db = Database::fresh().await;
+        db.store().adopt().await.unwrap();
+        sent(&db, 1).await;
+        as_source(&db, name, &format!("{REPLAY} --ids same 1"), code).await;
+    }
+}
