@@ -60,6 +60,7 @@ test("an erasure in a versioned bucket is finished by naming the archive, and le
   await ada.inspects("erase-unfinished");
   await ada.presses("Dry run");
   await ada.confirms("Erase", "request 1");
+  await ada.sees("Erased 2 archived messages.");
   await ada.sees("Removed 2 archived messages");
   assert.equal(await ada.page.getByText("The erasure is not complete").count(), 0);
   const texts = await bucket.texts();

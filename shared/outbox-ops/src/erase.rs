@@ -9,16 +9,19 @@
 //! continue_erase   takes the next one
 //! uploads          lists the purges' uploads to the archive  handover.rs
 //! body_owners      looks up the messages of large bodies
+//! possible_copies  judges the replays with new ids           possible_copies.rs
 //! end_erase        records what is left in S3
 //! ```
 
 pub(crate) mod handover;
 mod named;
+mod possible_copies;
 mod sought;
 mod state;
 mod steps;
 
 pub use handover::{BodyOwners, EndErase, ErasureEnd, ErasureRow};
+pub use possible_copies::PossibleCopies;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 pub use sought::{ErasureMatch, MadeBy, Sought};
@@ -126,11 +129,16 @@ pub struct ErasedInS3 {
 }
 
 impl Erased {
+    /// Whether it knows of any place in S3.
+    pub fn has_places(&self) -> bool {
+        !self.archives.is_empty() || !self.bodies.is_empty()
+    }
+
     /// Whether it left nothing behind that it knows of.
     pub fn is_complete(&self) -> bool {
         let is_done_in_s3 = match &self.in_s3 {
             Some(in_s3) => in_s3.n_left == 0,
-            None => self.archives.is_empty() && self.bodies.is_empty(),
+            None => !self.has_places(),
         };
         self.waiting == 0 && self.left.is_empty() && is_done_in_s3
     }

@@ -104,7 +104,7 @@ pub use destinations::{ALL_DESTINATIONS, KnownDestination, KnownDestinations};
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{
     AfterStep, BodyOwners, ContinueErase, EndErase, Erase, Erased, ErasedInS3, ErasureEnd,
-    ErasureMatch, ErasureRow, ErasureState, ErasureStep, Handover, MadeBy,
+    ErasureMatch, ErasureRow, ErasureState, ErasureStep, Handover, MadeBy, PossibleCopies,
     SearchPosition, Sought, body_name,
 };
 pub use event::{EXAMPLES, Event, operator_name, read_request};

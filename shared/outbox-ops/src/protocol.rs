@@ -79,6 +79,8 @@ pub enum Request {
         /// The row ids in the bodies' names.
         ids: Vec<i64>,
     },
+    /// Replies with a list of sentences.
+    PossibleCopies(Box<crate::PossibleCopies>),
     /// Replies with `null`.
     EndErase(Box<EndErase>),
     /// Replies with [`GivenUp`](crate::GivenUp).
@@ -217,6 +219,7 @@ impl Request {
             Self::ContinueErase(step) => Reply::new(&Box::pin(step.run(store, actor)).await?),
             Self::Uploads {} => Reply::new(&uploads(store).await?),
             Self::BodyOwners { ids } => Reply::new(&BodyOwners::of(store, ids).await?),
+            Self::PossibleCopies(copies) => Reply::new(&Box::pin(copies.run(store, actor)).await?),
             Self::EndErase(end) => Reply::new(&end.run(store, actor).await?),
             Self::GiveUp(give_up) => Reply::new(&Box::pin(give_up.step(store, actor)).await?),
             Self::Pause(pause) => Reply::new(&pause.run(store, actor).await?),
@@ -308,6 +311,7 @@ impl Request {
             Self::Replay(replay) if replay.dry_run => Effect::Reads,
             Self::Erase(erase) if erase.dry_run => Effect::Reads,
             Self::ContinueErase(step) if step.erase.dry_run => Effect::Reads,
+            Self::PossibleCopies(copies) if copies.erase.dry_run => Effect::Reads,
             Self::GiveUp(give_up) if give_up.dry_run => Effect::Reads,
             Self::Migrate(migrate) if migrate.check => Effect::Reads,
             Self::Migrate(_) => Effect::Migrates,

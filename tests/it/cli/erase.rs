@@ -5,6 +5,7 @@ mod database;
 mod denying;
 mod downloads;
 mod in_s3;
+mod new_ids;
 mod read_ahead;
 mod selections;
 
@@ -239,6 +240,26 @@ async fn s3_failures_are_reported_and_the_table_is_still_erased() {
         (n_versions_with(&archive, SECRET).await, n_versions_with(&archive, "bobbob").await),
         (0, 1)
     );
+}
+
+#[tokio::test]
+async fn a_mistyped_archive_stops_no_erasure_but_a_used_one_that_is_missing_does() {
+    const MISSING: &str = "s3://no-such-bucket-here/outbox";
+    const ERASE: &str = "erase --yes --reason request --group bob";
+    let (db, archive) = tokio::join!(Database::fresh(), Bucket::create());
+    customers(&db).await;
+    let mut mistyped = super::replay::operator(&db, "purge").await;
+    mistyped.env("OUTBOX_ARCHIVE", MISSING).env("OUTBOX_RETENTION_HOURS", "0");
+    assert_eq!(Process::start(mistyped).ended().await.code, Some(1));
+    purge(&db, &archive).await;
+
+    let ended = run(&db, ERASE).await;
+    let headline =
+        "erased the payloads and headers of 0 messages in the table and 1 in the archive";
+    assert!(ended.code == Some(0) && ended.stdout.starts_with(headline), "{}", ended.output);
+    reply(&db, &format!("{ERASE} --archive {MISSING}"), 1).await;
+    drop(archive);
+    assert!(reply(&db, ERASE, 1).await["in_s3"]["left"].to_string().contains("NoSuchBucket"));
 }
 
 #[tokio::test]

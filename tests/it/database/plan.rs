@@ -235,6 +235,9 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("list_unfinished", list_arguments(r#""pending""#)),
         ("show", vec!["7, NULL, false, false".to_owned(), format!("NULL, {TOKEN}, true, true")]),
         ("audit_of", vec![format!("{ids}, {ids}, true, 21")]),
+        ("others_copies", vec![format!("{ids}, {ids}")]),
+        ("replays_in_table", vec!["0, 100".to_owned()]),
+        ("possible_copies", vec!["'[]', '[]', NULL".to_owned()]),
         ("replays_of", vec![format!("{ids}, {TOKEN}, 21")]),
         ("tail", vec![format!("7, {ids}, ARRAY['', 'dead'], 1000")]),
     ]

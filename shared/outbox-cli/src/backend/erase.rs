@@ -87,7 +87,7 @@ impl Backend {
     ) -> Result<ErasureState, Failure> {
         let mut body_names = HashSet::new();
         let mut step = self.erase_step(Request::Erase(erase.clone().into()), actor).await?;
-        let (handed_over, Handover { identity, uploads }) = loop {
+        let (handed_over, Handover { identity, uploads, unused_archives }) = loop {
             let ErasureStep { state, next, .. } = step;
             show(format!("searching the table: {} so far", messages(state.erased.erased)));
             body_names.extend(step.body_names);
@@ -102,7 +102,7 @@ impl Backend {
         };
 
         let mut state = handed_over.clone();
-        let has_places = !state.erased.archives.is_empty() || !state.erased.bodies.is_empty();
+        let has_places = state.erased.has_places();
         if erase.other_outboxes && !has_places {
             let problem =
                 "other outboxes' places are unknown: name them with --archive or --bodies";
@@ -117,6 +117,7 @@ impl Backend {
                 actor,
                 identity,
                 uploads,
+                unused_archives,
                 sought: erase.sought(&handed_over),
             };
             let done =
@@ -223,6 +224,7 @@ async fn erase_in_s3(
         archives: unrecorded(&erased.archives, &confirmed.archives),
         bodies: unrecorded(&erased.bodies, &confirmed.bodies),
     };
+    erased.left.extend(job.possible_copies(std::mem::take(&mut findings.named_lines)).await?);
     findings.add_to(state);
     if state.erased.is_complete() {
         job.record(ErasureEnd::Complete).await?;

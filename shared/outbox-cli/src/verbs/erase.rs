@@ -55,10 +55,7 @@ pub(crate) async fn run(
 
 fn text(erased: &Erased, erase: &Erase) -> String {
     let verb = if erase.dry_run { "would erase" } else { "erased" };
-    let mut lines = vec![format!(
-        "{verb} the payloads and headers of {} in the table",
-        messages(erased.erased)
-    )];
+    let mut lines = vec![format!("{verb} the payloads and headers of {}", totals(erased))];
     if erased.erased_before > 0 {
         lines.push(format!("{} had been erased before", messages(erased.erased_before)));
     }
@@ -80,7 +77,7 @@ fn text(erased: &Erased, erase: &Erase) -> String {
             erased.bodies.iter().map(|it| format!("not searched: the large bodies at {it}")),
         );
     }
-    if erased.archives.is_empty() && erased.bodies.is_empty() {
+    if !erased.has_places() {
         let unknown = "no S3 location is recorded; to search one, pass --archive or --bodies";
         lines.push(unknown.to_owned());
     }
@@ -104,6 +101,17 @@ fn text(erased: &Erased, erase: &Erase) -> String {
     lines.iter().map(|line| plain(line)).collect::<Vec<_>>().join("\n")
 }
 
+/// `2 messages in the table and 1 in the archive, with 1 large body`
+fn totals(erased: &Erased) -> String {
+    let in_table = format!("{} in the table", messages(erased.erased));
+    let Some(in_s3) = &erased.in_s3 else { return in_table };
+    format!("{in_table} and {} in the archive, with {}", in_s3.archived_messages, bodies(in_s3))
+}
+
+fn bodies(in_s3: &ErasedInS3) -> String {
+    format!("{} large {}", in_s3.bodies, if in_s3.bodies == 1 { "body" } else { "bodies" })
+}
+
 fn done_in_s3(erased: &Erased, in_s3: &ErasedInS3, is_dry_run: bool) -> Vec<String> {
     let (removed, deleted) =
         if is_dry_run { ("would remove", "would delete") } else { ("removed", "deleted") };
@@ -113,9 +121,7 @@ fn done_in_s3(erased: &Erased, in_s3: &ErasedInS3, is_dry_run: bool) -> Vec<Stri
         lines.push(format!("{removed} {archived} from the archive {places}"));
     }
     if !erased.bodies.is_empty() {
-        let bodies = if in_s3.bodies == 1 { "body" } else { "bodies" };
-        let places = erased.bodies.join(", ");
-        lines.push(format!("{deleted} {} large {bodies} at {places}", in_s3.bodies));
+        lines.push(format!("{deleted} {} at {}", bodies(in_s3), erased.bodies.join(", ")));
     }
     lines.extend(in_s3.left.iter().map(|problem| format!("not erased: {problem}")));
     lines

@@ -85,7 +85,7 @@ function Erase({ query }) {
     const nFound = erased.erased + erased.erased_before + (erased.in_s3?.archived_messages ?? 0) + (erased.in_s3?.bodies ?? 0);
     // An age would select other messages later.
     const again = link("erase", { ...query, since: erased.since, until: erased.until });
-    const outcome = `Erased ${counted(erased.erased)}.${isComplete ? "" : " The erasure is not complete."}`;
+    const outcome = `Erased ${totals(erased)}.${isComplete ? "" : " The erasure is not complete."}`;
     return {
       text: isComplete && !nFound ? "Nothing matched, so nothing was erased." : outcome,
       details: [findings(erased, false), !isComplete && html`<p><a href=${again}>Finish this erasure</a></p>`],
@@ -98,7 +98,7 @@ function Erase({ query }) {
   /** @param {Erased} erased */
   const previewed = (erased) => html`
     ${selectionPairs({ ...selection, since: erased.since, until: erased.until })}
-    <p>Dry run: this erases <b>${counted(erased.erased)}</b>.</p>
+    <p>Dry run: this erases <b>${totals(erased)}</b>.</p>
     ${findings(erased, true)}`;
   // An erasure that finds nothing is allowed, because its audit row shows that it was done.
   return html`
@@ -114,6 +114,15 @@ function Progress({ afterId, reason, total }) {
   const entries = useLive("audit", {}, 1).data?.entries;
   const n = entries?.find((it) => it.id > afterId && it.action === "erase" && it.reason === reason)?.n_messages ?? 0;
   return html`${count(n)} of ${count(total)} erased. <progress aria-label="Progress" ...${n < total && { value: n, max: total }} />`;
+}
+
+/** What it erases in the table and in S3. @param {Erased} erased */
+function totals({ erased, in_s3 }) {
+  const { archived_messages = 0, bodies = 0 } = in_s3 ?? {};
+  const inS3 = [archived_messages > 0 && counted(archived_messages, "archived message"), bodies > 0 && counted(bodies, "large payload")];
+  if (!inS3.some(Boolean)) return counted(erased);
+  const parts = [erased > 0 && `${counted(erased)} in the table`, ...inS3].filter(Boolean);
+  return new Intl.ListFormat("en-GB").format(parts.map(String));
 }
 
 /** @param {Erased} erased */

@@ -7,7 +7,7 @@
 --   $5 jsonb     the other filters, as sought.rs records them
 --   $6 text      the message group, or NULL
 --   $7 text      the correlation id, or NULL
---   $8 jsonb     unless NULL, it marks the erasure as unfinished, with the places that the next one must search too
+--   $8 jsonb     unless NULL, it marks the erasure as unfinished, with the places and originals that the next one needs
 -- Returns the ids of the messages that it changed.
 -- The places get this database's stamp, so that a copy of the audit doesn't count as the operator's word.
 -- The audit outlives the messages, so it gets only a digest of the group or correlation id, which may name a person.

@@ -4,6 +4,7 @@ use macro_rules_attribute::derive;
 use outbox_store::statement::{FromRow, sql};
 use outbox_store::{Error, PlacesInS3, Store};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use uuid::Uuid;
 
 use super::Erase;
@@ -73,7 +74,7 @@ impl EndErase {
             ErasureEnd::LeftAt(_)
                 if state.named.as_ref().is_some_and(|it| it.messages.is_empty()) => {}
             ErasureEnd::LeftAt(places) => {
-                erase.erase(store, actor, &[], Some(places), state).await?;
+                erase.erase(store, actor, &[], Some(json!(places)), state).await?;
             }
         }
         Ok(())

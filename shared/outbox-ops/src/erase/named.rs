@@ -1,6 +1,6 @@
 //! The messages that an erasure names by row id or message id, and what replays have made of them.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use macro_rules_attribute::derive;
 use outbox_runtime::advice::Command;
@@ -26,6 +26,33 @@ pub(super) struct NamedMessages {
     pub(super) other_replays: Vec<i64>,
     /// If a replay may have copied any of them: the originals that the search has selected so far.
     pub(super) replayed_ids: Option<Vec<i64>>,
+    /// The replays whose copies are still in their originals' destinations.
+    #[serde(default)]
+    pub(super) replays_in_place: Vec<i64>,
+    /// Whether any replay has made copies with new ids, of whatever messages.
+    #[serde(default)]
+    pub(super) has_new_id_replays: bool,
+    /// The copies with new ids that the search has met, by replay and original.
+    #[serde(default)]
+    pub(super) seen_copies: BTreeSet<(i64, i64)>,
+    /// The replays that have any copy with a new id and a payload in the table.
+    #[serde(default)]
+    pub(super) replays_in_table: BTreeSet<i64>,
+}
+
+#[derive(FromRow!)]
+struct PastReplay {
+    id: i64,
+    has_new_ids: bool,
+    keeps_destinations: bool,
+}
+
+#[derive(FromRow!)]
+struct UnlinkedCopy {
+    id: i64,
+    replay_id: i64,
+    is_erased: bool,
+    original_ids: Vec<i64>,
 }
 
 /// A row's id can repeat after a restore, so it counts only together with the message id. The SQL
@@ -79,7 +106,7 @@ impl NamedMessages {
             erased.notes.push(ONLY_COPIES.to_owned());
             return Ok(());
         }
-        let replays: Vec<(i64, bool)> = store.guarded(sql!("all_replays.sql")).await?;
+        let replays: Vec<PastReplay> = store.guarded(sql!("all_replays.sql")).await?;
         if replays.is_empty() {
             return Ok(());
         }
@@ -96,22 +123,29 @@ impl NamedMessages {
         let own: HashSet<i64> = history.iter().map(|row| row.get("audit_id")).collect();
         // Any replay may have copied a message that has left the table.
         let is_known = in_table.len() >= ids.len().max(1);
+        self.has_new_id_replays = replays.iter().any(|it| it.has_new_ids);
         let (own, others): (Vec<_>, Vec<_>) =
-            replays.into_iter().partition(|(id, _)| !is_known || own.contains(id));
-
-        // `unlinked_copies` finds those in the table, by their originals.
-        let has_blind_spot = !is_known || !erased.archives.is_empty() || !erased.bodies.is_empty();
-        let with_new_ids = own.iter().rfind(|(_, has_new_ids)| *has_new_ids && has_blind_spot);
-        erased.notes.extend(with_new_ids.map(|(id, _)| {
-            format!(
-                "replay {id} may have made copies with new ids. An erasure by id can't find those \
-                 that have left the table, or whose original has. They keep the original's group, \
-                 type and time of enqueue"
-            )
-        }));
-        self.other_replays = others.into_iter().map(|(id, _)| id).collect();
+            replays.into_iter().partition(|it| !is_known || own.contains(&it.id));
+        self.other_replays = others.iter().map(|it| it.id).collect();
+        self.replays_in_place =
+            own.iter().filter(|it| it.keeps_destinations).map(|it| it.id).collect();
         self.replayed_ids = (!own.is_empty()).then(Vec::new);
         Ok(())
+    }
+
+    /// The copies among these that belong to another destination's message with the same id.
+    pub(super) async fn others_copies(
+        &self,
+        store: &Store,
+        rows: &[Found],
+    ) -> Result<Vec<i64>, Error> {
+        let ids: Vec<i64> = self.messages.iter().filter_map(|it| it.id).collect();
+        let copies: Vec<i64> =
+            rows.iter().filter(|it| it.replay_id.is_some()).map(|it| it.id).collect();
+        if ids.is_empty() || copies.len() < 2 {
+            return Ok(Vec::new());
+        }
+        store.guarded(sql!("others_copies.sql", copies, ids)).await
     }
 
     /// Names the copies in this range of ids that go under another message id, unless the erasure
@@ -122,12 +156,21 @@ impl NamedMessages {
         (after_id, last_id): (i64, i64),
         selected: &[Found],
     ) -> Result<Option<String>, Error> {
+        if self.has_new_id_replays {
+            let replays: Vec<i64> =
+                store.guarded(sql!("replays_in_table.sql", after_id, last_id)).await?;
+            self.replays_in_table.extend(replays);
+        }
         let Some(originals) = &mut self.replayed_ids else { return Ok(None) };
         // An original has a lower id than its copies.
         originals.extend(selected.iter().filter(|it| it.replay_id.is_none()).map(|it| it.id));
         let originals = &*originals;
         let search = sql!("unlinked_copies.sql", originals, self.other_replays, after_id, last_id);
-        let mut ids: Vec<i64> = store.guarded(search).await?;
+        let copies: Vec<UnlinkedCopy> = store.guarded(search).await?;
+        for UnlinkedCopy { replay_id, original_ids, .. } in &copies {
+            self.seen_copies.extend(original_ids.iter().map(|&id| (*replay_id, id)));
+        }
+        let mut ids: Vec<i64> = copies.iter().filter(|it| !it.is_erased).map(|it| it.id).collect();
         ids.retain(|&id| selected.iter().all(|it| it.id != id));
         Ok((!ids.is_empty()).then(|| {
             format!(

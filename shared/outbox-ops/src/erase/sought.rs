@@ -58,15 +58,25 @@ pub struct Sought {
     former_bodies: HashSet<String>,
     /// The replays that have copied none of the named messages.
     other_replays: HashSet<i64>,
+    /// The replays whose copies are still in their originals' destinations.
+    replays_in_place: HashSet<i64>,
     may_have_copies: bool,
+    has_new_id_replays: bool,
 }
 
 impl Erase {
     /// What it looks for, once it has begun.
     pub fn sought(&self, state: &ErasureState) -> Sought {
         let (given, so_far) = (&self.selection, &state.erased);
-        let NamedMessages { messages, former_bodies, other_replays, replayed_ids } =
-            state.named.clone().unwrap_or_default();
+        let NamedMessages {
+            messages,
+            former_bodies,
+            other_replays,
+            replayed_ids,
+            replays_in_place,
+            has_new_id_replays,
+            ..
+        } = state.named.clone().unwrap_or_default();
         let mut named = HashMap::<Uuid, Vec<NamedMessage>>::new();
         for message in messages {
             named.entry(message.message_id).or_default().push(message);
@@ -84,7 +94,9 @@ impl Erase {
             named: self.is_by_id().then_some(named),
             former_bodies: former_bodies.into_iter().collect(),
             other_replays: other_replays.into_iter().collect(),
+            replays_in_place: replays_in_place.into_iter().collect(),
             may_have_copies: replayed_ids.is_some(),
+            has_new_id_replays,
         }
     }
 
@@ -158,6 +170,11 @@ impl Sought {
         self.named.is_some() && self.filters == MessageSelection::default()
     }
 
+    /// Whether it selects by id, and must judge the replays with new ids.
+    pub fn has_new_id_replays(&self) -> bool {
+        self.has_new_id_replays
+    }
+
     /// Whether its ids allow the body with this message id and row id.
     pub fn may_name_body(&self, message_id: Uuid, id: i64) -> bool {
         self.named.as_ref().is_none_or(|named| named.contains_key(&message_id))
@@ -178,7 +195,10 @@ impl Sought {
             _ if named.id == Some(id) => true,
             _ if named.is_copy => false,
             (Some(name), MadeBy::Producer) => is_in(name),
-            (Some(_), MadeBy::Replay(replay_id)) => !self.other_replays.contains(&replay_id),
+            (Some(name), MadeBy::Replay(replay_id)) => {
+                !self.other_replays.contains(&replay_id)
+                    && (is_in(name) || !self.replays_in_place.contains(&replay_id))
+            }
             (Some(name), MadeBy::Unknown) => is_in(name) || self.may_have_copies,
         };
         let named = self.named.as_ref().and_then(|named| named.get(&message_id));

@@ -65,4 +65,7 @@ pub struct Handover {
     pub identity: Identity,
     /// Uploads to the archive that began before the rows were erased, and have not ended.
     pub uploads: Vec<Uuid>,
+    /// The recorded archives in which no purge has stored an object.
+    #[serde(default)]
+    pub unused_archives: Vec<String>,
 }

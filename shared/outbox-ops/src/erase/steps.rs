@@ -8,7 +8,7 @@ use outbox_runtime::advice::Command;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{Error, HiddenRows, Identity, PlacesInS3, Store};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::handover::{erasure_rows, finish, uploads};
@@ -18,6 +18,7 @@ use super::{Erase, Erased, body_name};
 use crate::destinations::knows_destination;
 use crate::failure::VerbError;
 use crate::limits::BEFORE_FIRST_ID;
+use crate::purge::archive_state::ArchiveState;
 use crate::repairs::hidden_rows;
 use crate::selection::MessageSelection;
 use crate::selection::cutoff::read_cutoff;
@@ -92,28 +93,27 @@ impl Erase {
         state.erased.is_finished = next.is_none();
         let next = match next {
             Some(position) => AfterStep::Search { position, wait_ms: rest_ms(started) },
-            None => AfterStep::Handover(
-                Box::pin(self.conclude(store, state.operation, &mut state.erased)).await?.into(),
-            ),
+            None => {
+                AfterStep::Handover(Box::pin(self.conclude(store, actor, &mut state)).await?.into())
+            }
         };
         Ok(ErasureStep { state, body_names, next })
     }
 
     /// Erases the dispatched and dead messages among these, and returns the ids of those that it
     /// changed. With `unfinished`, its audit row marks the erasure as unfinished, and later
-    /// erasures search those places too.
+    /// erasures take over what that names.
     pub(super) async fn erase(
         &self,
         store: &Store,
         actor: &str,
         ids: &[i64],
-        unfinished: Option<&PlacesInS3>,
+        unfinished: Option<Value>,
         state: &ErasureState,
     ) -> Result<Vec<i64>, Error> {
         let reason = &self.reason;
         let MessageSelection { message_group: group, correlation_id, .. } = &self.selection;
         let record = self.record(state, unfinished.is_some());
-        let unfinished = unfinished.map(|places| json!(places));
         let erase = sql!(
             "erase.sql",
             ids,
@@ -159,7 +159,7 @@ impl Erase {
         // From this audit row on, no replay copies these messages. It also proves an erasure that
         // finds nothing.
         if !self.dry_run && can_match {
-            self.erase(store, actor, &[], Some(&PlacesInS3::default()), &state).await?;
+            self.erase(store, actor, &[], Some(json!({})), &state).await?;
         }
         if let Some(named) = &mut state.named {
             named.find_replays(store, &mut state.erased).await?;
@@ -197,13 +197,15 @@ impl Erase {
         let sought = self.sought(state);
         let erased = &mut state.erased;
         let walked = sought.anywhere().walk(store, (after_id, i64::MAX), MOST_IN_A_STEP).await?;
-        let (found, elsewhere): (Vec<_>, Vec<_>) =
+        let (mut found, mut elsewhere): (Vec<_>, Vec<_>) =
             walked.found.into_iter().partition(|row| sought.has_row(row));
-        erased.elsewhere += elsewhere.iter().filter(|it| !it.is_erased).count() as u64;
         if let Some(named) = &mut state.named {
+            let others = named.others_copies(store, &found).await?;
+            elsewhere.extend(found.extract_if(.., |row| others.contains(&row.id)));
             let copies = named.unlinked_copies(store, (after_id, walked.to_id), &found).await?;
             erased.left.extend(copies);
         }
+        erased.elsewhere += elsewhere.iter().filter(|it| !it.is_erased).count() as u64;
         let next = if walked.is_last {
             // An erasure by id finds its bodies by their names.
             (!erased.bodies.is_empty() && !self.is_by_id()).then_some(SearchPosition::Audit(0))
@@ -278,9 +280,10 @@ impl Erase {
     async fn conclude(
         &self,
         store: &Store,
-        operation: Uuid,
-        erased: &mut Erased,
+        actor: &str,
+        state: &mut ErasureState,
     ) -> Result<Handover, VerbError> {
+        let erased = &mut state.erased;
         // This comes first, so that a replay that ends meanwhile is either named or cleaned.
         erased.left.extend(self.obstacles(store).await?);
         if !self.dry_run {
@@ -311,10 +314,17 @@ impl Erase {
             );
         }
 
-        if erased.is_complete() && !self.dry_run {
-            finish(store, operation).await?;
+        // Otherwise the program asks, once it has seen the archives.
+        if !erased.has_places() {
+            let copies = self.possible_copies(store, actor, state, &[]).await?;
+            state.erased.left.extend(copies);
         }
-        Ok(Handover { identity, uploads })
+        if state.erased.is_complete() && !self.dry_run {
+            finish(store, state.operation).await?;
+        }
+        let archives = ArchiveState::list(store, &identity).await?.into_iter();
+        let unused_archives = archives.filter(|it| it.is_unused).map(|it| it.address).collect();
+        Ok(Handover { identity, uploads, unused_archives })
     }
 
     /// What the erasure can't search or change in the database.

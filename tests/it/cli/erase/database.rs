@@ -23,6 +23,13 @@ async fn the_erased_key_is_gone_from_a_dump_and_from_planner_statistics() {
     let key = r#"(lovelace+1)\"é@example.com"#;
     for (by, is_purged) in [("group", false), ("correlation-id", true)] {
         let db = Database::fresh().await;
+        // An upgrade leaves the statistics on where it can't remove their samples.
+        db.run(
+            "ALTER TABLE outbox.message ALTER message_group SET STATISTICS -1, ALTER correlation_id SET STATISTICS -1;
+             ALTER TABLE outbox.audit ALTER selection SET STATISTICS -1, ALTER reason SET STATISTICS -1;
+             ALTER TABLE outbox.replay ALTER request SET STATISTICS -1",
+        )
+        .await;
         db.run(&format!(
             "INSERT INTO outbox.message (destination, message_type, message_group, correlation_id, traceparent, tracestate, payload, dispatched_at)
              SELECT 'orders', 't', name, name, name, 'of=' || name, name, now() FROM unnest(ARRAY['{key}', '{key}', 'babbage']) AS name;

@@ -258,6 +258,32 @@ async fn an_id_selects_nothing_of_another_destinations_message_with_the_same_mes
 }
 
 #[tokio::test]
+async fn an_id_takes_only_its_own_copy_of_a_replay_that_copied_both_destinations() {
+    for to in ["", " --to history"] {
+        for (id, expected) in [(1, [1, 6]), (2, [2, 7])] {
+            let db = sent().await;
+            db.run("UPDATE outbox.message SET payload = 'the same event' WHERE id < 3").await;
+            reply(&db, &format!("replay --yes --reason bug --ids same{to} 1 2"), 0).await;
+            db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 5").await;
+            for _ in 0..2 {
+                erase(&db, &id.to_string(), 0).await;
+                assert_eq!(erased_ids(&db).await, expected, "{to}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_id_takes_its_copy_that_was_moved_to_another_destination() {
+    let db = sent().await;
+    reply(&db, "replay --yes --reason bug --ids same 3", 0).await;
+    reply(&db, "redrive 6 --pending --to billing --reason r --yes", 0).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id = 6").await;
+    erase(&db, "3", 0).await;
+    assert_eq!(erased_ids(&db).await, [3, 6]);
+}
+
+#[tokio::test]
 async fn a_copy_that_a_redrive_gave_another_message_id_is_named() {
     let db = sent().await;
     reply(&db, "replay --yes --reason bug --ids same 3", 0).await;

@@ -41,6 +41,13 @@ impl ArchiveEraser<'_, '_> {
     pub(super) async fn search(mut self, show: &dyn Fn(String)) -> bool {
         let listing = match self.archive.histories().await {
             Ok(listing) => listing,
+            Err(_) if self.was_mistyped().await => {
+                let address = self.archive.location();
+                self.findings.note(format!(
+                    "the bucket of {address} doesn't exist, and no purge has stored anything there"
+                ));
+                return false;
+            }
             Err(problem) => {
                 self.findings.leave_unsearched(self.archive, problem);
                 return true;
@@ -63,6 +70,15 @@ impl ArchiveEraser<'_, '_> {
             self.findings.leave_at(self.archive, erased.err());
         }
         n_objects > 0
+    }
+
+    /// A purge records its archive before S3 has seen the address. A missing bucket alone proves
+    /// nothing, because a wrong endpoint gives the same answer.
+    async fn was_mistyped(&self) -> bool {
+        let address = self.archive.location().to_string();
+        self.job.unused_archives.contains(&address)
+            && !self.job.erase.archives.contains(&address)
+            && Box::pin(self.archive.list()).await.is_err_and(|error| error.is_missing_bucket())
     }
 
     async fn erase_object(
@@ -153,6 +169,12 @@ impl ArchiveEraser<'_, '_> {
             self.findings.has_seen_destination |=
                 job.sought.destination.as_ref() == Some(&line.destination);
             let matched = job.sought.of_line(&line);
+            if matched != ErasureMatch::No
+                && job.sought.has_new_id_replays()
+                && job.wants(self.archive, owner())
+            {
+                self.findings.named_lines.push(line.summary());
+            }
             if matched == ErasureMatch::No {
                 split.kept.push(text);
             } else if matched == ErasureMatch::Elsewhere {

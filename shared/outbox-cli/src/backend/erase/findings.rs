@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use outbox_archive::{Archive, VersionListing};
 use outbox_ops::{ErasedInS3, ErasureState};
+use serde_json::Value;
 use uuid::Uuid;
 
 use super::place::ErasurePlace;
@@ -16,6 +17,8 @@ pub(super) struct Findings {
     pub(super) n_bodies: u64,
     /// Whether any line of an archive has the destination that was named.
     pub(super) has_seen_destination: bool,
+    /// The summaries of the lines that an erasure by id names, if it must judge replays by them.
+    pub(super) named_lines: Vec<Value>,
     left: BTreeSet<String>,
     notes: BTreeSet<String>,
     places_with_copies: HashSet<String>,

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use outbox_archive::Archive;
-use outbox_ops::{BodyOwners, EndErase, Erase, ErasureEnd, ErasureState, Failure, Request, Sought};
+use outbox_ops::{
+    BodyOwners, EndErase, Erase, ErasureEnd, ErasureState, Failure, PossibleCopies, Request, Sought,
+};
 use outbox_store::Identity;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -30,6 +33,8 @@ pub(super) struct ErasureJob<'a> {
     pub(super) identity: Identity,
     /// The uploads to the archive that may have erased text.
     pub(super) uploads: Vec<Uuid>,
+    /// The recorded archives in which no purge has stored an object.
+    pub(super) unused_archives: Vec<String>,
     pub(super) sought: Sought,
 }
 
@@ -84,6 +89,19 @@ impl ErasureJob<'_> {
 
     pub(super) async fn body_owners(&self, ids: Vec<i64>) -> Result<BodyOwners, Failure> {
         self.send(Request::BodyOwners { ids }).await
+    }
+
+    /// Names the replays that may have copied its messages under new ids.
+    pub(super) async fn possible_copies(
+        &self,
+        archived: Vec<Value>,
+    ) -> Result<Vec<String>, Failure> {
+        if !self.sought.has_new_id_replays() {
+            return Ok(Vec::new());
+        }
+        let request =
+            PossibleCopies { erase: self.erase.clone(), state: self.state.clone(), archived };
+        self.send(Request::PossibleCopies(request.into())).await
     }
 
     /// Returns whether its uploads have ended.
