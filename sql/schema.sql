@@ -4773,6 +4773,9 @@ GRANT EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase
 GRANT SELECT, INSERT, DELETE ON outbox.archive_upload TO outbox_admin;
 -- end sql/schema/grants.sql
 
+-- begin sql/upgrade/samples.sql
+-- end sql/upgrade/samples.sql
+
 END IF;
 
 PERFORM set_config('lock_timeout', timeout_before, true), set_config('client_min_messages', messages_before, true);

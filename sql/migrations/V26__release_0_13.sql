@@ -1067,6 +1067,9 @@ SET archived_until = coalesce((
 ), '-infinity')
 WHERE p.kind = 'archive' AND p.archived_until IS NULL;
 
+-- begin sql/upgrade/samples.sql
+-- end sql/upgrade/samples.sql
+
 -- ---------------------------------------------------------------------------------------------------------
 -- Owners and rights
 

@@ -78,9 +78,6 @@ COMMENT ON COLUMN outbox.message.erased_at IS 'When `outbox erase` removed its p
 COMMENT ON COLUMN outbox.message.enqueued_as IS 'The id that the enqueue returned, if the commit drew a new one. Otherwise NULL.';
 COMMENT ON COLUMN outbox.message.enqueued_by IS 'The transaction that inserted it, if its commit had to check the order of the group. Ignore it.';
 
--- ANALYZE would copy samples into pg_stats, where an erasure can't reach them.
-ALTER TABLE outbox.message ALTER payload SET STATISTICS 0, ALTER headers SET STATISTICS 0, ALTER last_error SET STATISTICS 0;
-
 CREATE UNIQUE INDEX message_identity_idx ON outbox.message (message_id, destination) WITH (fillfactor = 65);
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
 CREATE INDEX message_dead_idx ON outbox.message (destination, id) WHERE dead_at IS NOT NULL;

@@ -27,7 +27,7 @@ mod read_only_login;
 mod receivers;
 mod recipes;
 mod relay;
-mod replay;
+pub(crate) mod replay;
 pub(crate) mod service;
 mod show;
 mod sources;

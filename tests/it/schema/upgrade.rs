@@ -18,6 +18,7 @@ mod from_22;
 mod from_24;
 mod from_25;
 mod obstacles;
+mod statistics;
 mod stripped_comments;
 mod subscription;
 

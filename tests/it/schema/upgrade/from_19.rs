@@ -169,6 +169,12 @@ async fn analyzed_with_an_owner() -> (Database, String) {
     run_psql(&url, &upgrade_sql(&Schema::default(), 0, 19), &[]).await.unwrap();
     db.run(&format!("{ENQUEUE}; {ENQUEUE}; ANALYZE outbox.message")).await;
     assert_eq!(db.value::<Vec<String>>(SAMPLED).await.len(), 3);
+    // `statistics.rs` tests the group, whose samples such an owner can't remove.
+    db.run(
+        "DELETE FROM pg_statistic USING pg_attribute
+         WHERE (starelid, staattnum) = (attrelid, attnum) AND attrelid = 'outbox.message'::regclass AND attname = 'message_group'",
+    )
+    .await;
     (db, url)
 }
 

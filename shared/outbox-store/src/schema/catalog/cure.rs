@@ -128,7 +128,7 @@ pub(super) fn extra_default(found: &CatalogObject, schema: &Schema) -> Differenc
 
 /// A team may want statistics for its own queries, so this is only a note.
 fn sampled(statistics: &CatalogObject, what: &str) -> Difference {
-    let advice = "An erasure leaves samples in pg_stats. To remove them, see docs/reference/schema.md#planner-statistics";
+    let advice = "pg_stats shows samples to other teams' logins, and an erasure may leave them. To remove them, see docs/reference/schema.md#planner-statistics";
     difference(statistics, what, false, Cure::ByHand(advice.to_owned()))
 }
 
