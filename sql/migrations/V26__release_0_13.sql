@@ -718,7 +718,7 @@ $function$;
 COMMENT ON FUNCTION outbox.move_if_overtaken IS 'At COMMIT, gives this transaction''s messages of a group new ids, if another transaction may have committed a higher one there.';
 -- end sql/schema/overtaken.sql
 
--- begin sql/schema/commit_order.sql order_message
+-- begin sql/schema/commit_order.sql order_message has_commit_order
 CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
@@ -1101,6 +1101,7 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
+GRANT EXECUTE ON FUNCTION outbox.has_commit_order TO outbox_producer;
 GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
 GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;
@@ -1114,7 +1115,7 @@ FOR statement IN
     SELECT format('GRANT %s TO %s', added.privilege, a.grantee::regrole)
     FROM (VALUES ('receive_for', 'EXECUTE ON FUNCTION outbox.note_failure'), ('receive', 'EXECUTE ON FUNCTION outbox.note_failure'),
                  ('discard_pending', 'EXECUTE ON FUNCTION outbox.give_up'), ('move_bookmark', 'SELECT (n_known) ON outbox.identity'),
-                 ('record_purge', 'EXECUTE ON FUNCTION outbox.record_archived'),
+                 ('record_purge', 'EXECUTE ON FUNCTION outbox.record_archived'), ('lock_groups', 'EXECUTE ON FUNCTION outbox.has_commit_order'),
                  ('move_bookmark', 'EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target')
     ) AS added (sign, privilege)
     JOIN pg_catalog.pg_proc AS f ON (f.pronamespace, f.proname) = (outbox_schema, added.sign)

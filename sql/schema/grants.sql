@@ -26,7 +26,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.record_run, outbox.demand_audit, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
     outbox.has_just_drawn, outbox.group_index_steps, outbox.move_if_overtaken,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
-    outbox.destination_key, outbox.group_key, outbox.id_in_turn,
+    outbox.destination_key, outbox.group_key, outbox.id_in_turn, outbox.has_commit_order,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
     FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.schema_version, outbox.installed_version, outbox.check_schema, outbox.serves_since, outbox.next_ids
@@ -56,7 +56,7 @@ GRANT EXECUTE ON FUNCTION
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.ids_of, outbox.lock_groups, outbox.lock_destination, outbox.check_caller, outbox.group_text,
-    outbox.do_cancel, outbox.do_reschedule
+    outbox.do_cancel, outbox.do_reschedule, outbox.has_commit_order
     TO outbox_producer;
 
 -- A consumer records what it has handled. It can delete only expired rows, through purge_inbox.
