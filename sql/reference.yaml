@@ -32,6 +32,7 @@ Definers:
   erase_samples: Only the owner may run `ANALYZE`, which replaces the samples of erased text in `pg_stats`.
   finish_erasure: Operators may not edit the audit. This only removes an erasure's mark `unfinished`.
   give_up: Operators may not write the inbox. This adds rows only for failing messages, together with an audit row.
+  has_commit_order: Producers may not read `outbox.destination`. This says only whether commit order is on.
   has_other_type: Producers may not read a message's type. This says only whether a repeated message id has another one.
   lock_destination: Producers may not read `outbox.destination`, which says where commit order is on.
   lock_groups: Producers may not read `outbox.destination`, which says where commit order is on.

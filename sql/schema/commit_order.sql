@@ -270,3 +270,10 @@ RETURN CASE WHEN outbox.check_schema() IS NULL THEN (
     WHERE state.commit_order AND (lock_destination.destination COLLATE "C" = state.name OR lock_destination.destination = '*')
 ) END;
 COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destination with commit order, for a transaction that does not know its groups in advance. ''*'' stands for all such destinations.';
+
+CREATE OR REPLACE FUNCTION outbox.has_commit_order(destination text) RETURNS boolean
+LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    SELECT EXISTS (SELECT FROM outbox.destination AS state WHERE state.name = has_commit_order.destination COLLATE "C" AND state.commit_order)
+$function$;
+COMMENT ON FUNCTION outbox.has_commit_order IS 'Whether the destination has commit order. `outbox enqueue` then refuses a large file with groups, which would block producers.';

@@ -112,9 +112,9 @@ pub(crate) enum Verb {
     /// Don't enqueue an archive, because it also has other destinations' messages and earlier
     /// replays. Use `outbox replay --archive` instead.
     ///
-    /// With one object per line, every 1,000 messages or 4 MiB are committed together. Lines from a
-    /// slow pipe are committed within a second. After a bad line or Ctrl-C, the command says where
-    /// to continue. Messages with a message_id are safe to enqueue again.
+    /// A regular file is one transaction, so a bad line or Ctrl-C enqueues nothing. A pipe is
+    /// committed every 1,000 lines or 4 MiB, or within a second if it is slow. If it fails, the
+    /// command says where to continue. Messages with a message_id are safe to enqueue again.
     Enqueue(EnqueueArgs),
     /// Send due messages until stopped
     ///
@@ -213,6 +213,8 @@ pub(crate) enum Verb {
     /// its message id. For a misspelt destination, pause the right one before you fix the producer,
     /// and follow docs/operations.md#no-relay-has-the-destination.
     ///
+    /// Expired messages are skipped, unless you name them by id or with --code expired.
+    ///
     /// Exits 1 if nothing matched, an id did not match, or messages were skipped.
     #[command(alias = "retry")]
     Redrive(RedriveArgs),
@@ -310,7 +312,7 @@ pub(crate) struct EnqueueArgs {
     /// File to read; - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Start at this line, to continue after an error or an interruption
+    /// Start at this line, to continue a pipe after an error or an interruption
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
     pub(crate) from_line: u64,
     /// Accept backslashes that payload_bytes shows to be doubled

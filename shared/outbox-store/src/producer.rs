@@ -1,6 +1,8 @@
 //! The queries of `outbox enqueue`, which all run in its transaction. Applications use
 //! `outbox-producer`.
 
+use std::collections::BTreeSet;
+
 use outbox::NewMessage;
 use outbox_producer::sql;
 use serde_json::value::RawValue;
@@ -70,6 +72,23 @@ impl Producer {
         is_partial: bool,
     ) -> Result<(), Error> {
         Ok(sql::lock_groups(client, &self.lock_groups, messages, is_partial).await?)
+    }
+
+    /// The destinations in which these messages would lock a group. It locks nothing.
+    pub async fn with_commit_order<C: GenericClient>(
+        &self,
+        client: &C,
+        messages: impl IntoIterator<Item = &NewMessage>,
+    ) -> Result<Vec<String>, Error> {
+        let grouped = messages.into_iter().filter(|m| m.message_group.is_some());
+        // Postgres can't read a NUL. The message's own enqueue reports that.
+        let names: BTreeSet<&str> =
+            grouped.map(|m| &*m.destination).filter(|name| !name.contains('\0')).collect();
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        let names = Vec::from_iter(names);
+        Ok(statement::query(client, &self.schema, sql!("commit_order_among.sql", names)).await?)
     }
 
     /// Sets `created_at` of messages that this transaction has enqueued. Each pair is an id and a

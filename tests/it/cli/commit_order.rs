@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use outbox_tests::{Database, eventually};
 use serde_json::json;
 
-use super::enqueue::enqueue;
+use super::enqueue::{enqueue, enqueue_piped};
 use super::{answer, outbox, sentence};
 use crate::application::commit_order::{begun, n_locks, ordered};
 
@@ -119,20 +119,46 @@ async fn enqueueing_two_files_with_their_groups_in_opposite_order_does_not_deadl
     }
 }
 
-/// The file's last message is beyond what the program reads before it starts the transaction.
+/// The line's last message is beyond what the program reads before it starts the transaction.
 #[tokio::test]
-async fn a_large_file_does_not_deadlock_on_a_group_that_first_appears_at_its_end() {
+async fn a_long_line_of_a_pipe_does_not_deadlock_on_a_group_that_first_appears_at_its_end() {
     let db = ordered().await;
     let url = db.url_as("outbox_producer").await;
     let other = begun(&db, "SELECT outbox.enqueue('ledger', 't', 'p', 1)").await;
     let file = lines([("orders", 1); 5], 900_000) + &lines([("ledger", 1)], 1);
     let file = file.replace('\n', " "); // One line is one transaction.
-    let ((code, output), ()) = tokio::join!(enqueue(&url, &file, &[]), async {
+    let ((code, output), ()) = tokio::join!(enqueue_piped(&url, &file, &[]), async {
         db.lock_waits(1).await;
         other.batch_execute("SELECT outbox.enqueue('orders', 't', 'p', 1); COMMIT").await.unwrap();
     });
     assert_eq!(code, Some(0), "{output}");
     assert_eq!(db.count("pending").await, 8);
+}
+
+/// The refusal comes before any lock, or it would wait for the open transaction.
+#[tokio::test]
+async fn a_large_file_is_refused_only_if_it_has_a_group_in_a_destination_with_commit_order() {
+    let db = ordered().await;
+    let url = db.url_as("outbox_producer").await;
+    let open = begun(&db, "SELECT outbox.enqueue('ledger', 't', 'p', 1)").await;
+    let (others, of_ledger) = (lines([("mails", 1)], 1).repeat(1_000), lines([("ledger", 1)], 1));
+    for file in [format!("{others}{of_ledger}"), format!("{of_ledger}{others}")] {
+        let (code, output) = enqueue(&url, &file, &[]).await;
+        assert_eq!(code, Some(1), "{output}");
+        assert!(
+            output.contains("ledger has commit order") && output.contains("Pipe it"),
+            "{output}"
+        );
+        assert_eq!(db.count("pending").await, 0);
+    }
+    let without_group = of_ledger.replace(r#""1""#, "null");
+    assert_eq!(enqueue(&url, &format!("{others}{without_group}"), &[]).await.0, Some(0));
+    open.batch_execute("ROLLBACK").await.unwrap();
+
+    let one_chunk = of_ledger.repeat(1_000) + "\n";
+    assert_eq!(enqueue(&url, &one_chunk, &[]).await.0, Some(0));
+    assert_eq!(enqueue_piped(&url, &format!("{others}{of_ledger}"), &[]).await.0, Some(0));
+    assert_eq!(db.count("pending").await, 3_002);
 }
 
 #[tokio::test]

@@ -22,7 +22,22 @@ pub(super) async fn enqueue(
     input: &str,
     args: &[&str],
 ) -> (Option<i32>, String) {
-    let output = start(database_url, file_of(input), args).wait_with_output().await.unwrap();
+    all_output(start(database_url, file_of(input), args)).await
+}
+
+/// Like [`enqueue`], through a pipe.
+pub(super) async fn enqueue_piped(
+    database_url: &str,
+    input: &str,
+    args: &[&str],
+) -> (Option<i32>, String) {
+    let mut child = start(database_url, Stdio::piped(), args);
+    pipes::write(&mut child, input).await;
+    all_output(child).await
+}
+
+async fn all_output(child: Child) -> (Option<i32>, String) {
+    let output = child.wait_with_output().await.unwrap();
     let bytes = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8(bytes).unwrap())
 }
@@ -33,7 +48,7 @@ fn start(database_url: &str, input: Stdio, args: &[&str]) -> Child {
     command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// Puts the text in a file. With a pipe, timing would decide where transactions end.
+/// Puts the text in a regular file, which is one transaction.
 fn file_of(text: &(impl AsRef<[u8]> + ?Sized)) -> Stdio {
     let path = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));
     std::fs::write(&path, text).unwrap();
@@ -133,31 +148,44 @@ async fn every_field_of_a_line_reaches_its_column() {
     }
 }
 
+/// The database refuses the first bad line, and the parser the second.
 #[tokio::test]
-async fn after_the_database_rejects_a_line_the_error_gives_the_option_that_resumes_the_file() {
+async fn a_file_with_a_bad_line_enqueues_nothing_so_the_mended_file_has_no_duplicates() {
     let db = Database::fresh().await;
-    let bad = lines(1_300..=1_300).replace("\"orders\"", "\"\"");
-    let input = [lines(1..=1_299), bad, lines(1_301..=1_400)].concat();
-    let (code, output) = enqueue(&db.url(), &input, &[]).await;
-    assert_eq!(code, Some(1), "{output}");
-    assert!(output.contains("line 1300: ") && output.contains("destination is empty"), "{output}");
-    assert!(output.contains("--from-line 1001"), "{output}");
-    assert_eq!(db.count("pending").await, 1_000);
+    for bad in [lines(2_400..=2_400).replace("orders", ""), "nonsense\n".to_owned()] {
+        let input = [lines(1..=2_399), bad, lines(2_401..=2_500)].concat();
+        let (code, answer, output) = ended(start(&db.url(), file_of(&input), &[])).await;
+        let expected = json!({ "enqueued": 0, "last_line": 0, "next_line": 1 });
+        assert_eq!((code, answer), (Some(1), expected), "{output}");
+        assert!(
+            output.contains("line 2400: ") && output.contains("nothing was enqueued"),
+            "{output}"
+        );
+        assert_eq!(db.count("pending").await, 0);
+    }
 
-    let (code, output) = enqueue(&db.url(), &lines(1..=1_400), &["--from-line", "1001"]).await;
+    let (code, output) = enqueue(&db.url(), &lines(1..=2_500), &[]).await;
     assert_eq!(code, Some(0), "{output}");
-    let expected: Vec<String> = (1..=1_400).map(|n: u32| n.to_string()).collect();
+    let expected: Vec<String> = (1..=2_500).map(|n: u32| n.to_string()).collect();
     assert_eq!(payloads(&db).await, expected);
+    assert_eq!(db.value::<i64>("SELECT count(DISTINCT xmin::text) FROM outbox.message").await, 1);
 }
 
 #[tokio::test]
-async fn a_bad_line_among_the_first_thousand_leaves_nothing_behind() {
+async fn after_a_bad_line_in_a_pipe_the_error_gives_the_option_that_resumes_it() {
     let db = Database::fresh().await;
-    let input = [lines(1..=700), "nonsense\n".to_owned(), lines(702..=1_500)].concat();
-    let (code, output) = enqueue(&db.url(), &input, &[]).await;
-    assert_eq!(code, Some(1), "{output}");
-    assert!(output.contains("line 701: ") && output.contains("nothing was enqueued"), "{output}");
-    assert_eq!(db.count("pending").await, 0);
+    let mut child = start(&db.url(), Stdio::piped(), &[]);
+    pipes::write(&mut child, lines(1..=3)).await;
+    pipes::committed(&db, 3).await;
+    pipes::write(&mut child, lines(4..=4).replace("orders", "")).await;
+    let (code, answer, output) = ended(child).await;
+    assert_eq!((code, answer), (Some(1), json!({ "enqueued": 3, "last_line": 3, "next_line": 4 })));
+    assert!(output.contains("line 4: ") && output.contains("destination is empty"), "{output}");
+    assert!(output.contains("--from-line 4"), "{output}");
+
+    let (code, output) = enqueue_piped(&db.url(), &lines(1..=6), &["--from-line", "4"]).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert_eq!(payloads(&db).await, ["1", "2", "3", "4", "5", "6"]);
 }
 
 /// The user gets an error with a line number now, instead of a dead message later.
@@ -211,11 +239,25 @@ async fn if_a_resumed_file_fails_before_any_commit_the_error_suggests_the_same_s
     assert!(output.contains("continue with --from-line 5"), "{output}");
 }
 
+/// An interrupted pipe can name the line after its last, so that start must work there.
 #[tokio::test]
-async fn the_from_line_option_warns_if_it_is_more_than_one_line_past_the_end() {
+async fn a_start_past_the_end_is_an_error() {
     let db = Database::fresh().await;
-    for (from_line, warns) in [("3", false), ("4", true)] {
-        let (code, output) = enqueue(&db.url(), &lines(1..=2), &["--from-line", from_line]).await;
-        assert_eq!((code, output.contains("past the end")), (Some(0), warns), "{output}");
+    for (n_lines, from_line, of_file, of_pipe) in
+        [(0, "1", 0, 0), (0, "2", 2, 2), (2, "2", 0, 0), (2, "3", 2, 0), (2, "4", 2, 2)]
+    {
+        let (input, args) = (lines(1..=n_lines), ["--from-line", from_line]);
+        for ((code, output), expected) in [
+            (enqueue(&db.url(), &input, &args).await, of_file),
+            (enqueue_piped(&db.url(), &input, &args).await, of_pipe),
+        ] {
+            let found = (code, output.contains("past the end"));
+            assert_eq!(
+                found,
+                (Some(expected), expected != 0),
+                "{from_line} of {n_lines}: {output}"
+            );
+        }
     }
+    assert_eq!(payloads(&db).await, ["2", "2"]);
 }

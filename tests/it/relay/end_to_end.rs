@@ -135,8 +135,8 @@ async fn a_bad_line_is_reported_by_number_and_its_transaction_is_rolled_back() {
         let stderr = String::from_utf8(stderr).unwrap();
         assert_eq!(status.code(), Some(1), "{stderr}");
         assert!(stderr.contains("line 1203") && stderr.contains(named), "{stderr}");
-        assert!(stderr.contains("--from-line 1001"), "{stderr}");
-        assert_eq!(db.count("pending").await, 1_000);
+        assert!(stderr.contains("nothing was enqueued"), "{stderr}");
+        assert_eq!(db.count("pending").await, 0);
     }
 }
 

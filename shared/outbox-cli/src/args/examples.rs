@@ -105,7 +105,7 @@ fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
         ],
         "enqueue" => &[
             ("Enqueue a file with one message on each line", "enqueue --file events.ndjson"),
-            ("Continue after an error", "enqueue --file events.ndjson --from-line 3001"),
+            ("Continue a pipe after an error", "enqueue --file - --from-line 3001"),
         ],
         "purge" => &[
             ("Count the messages, and show where they would be archived", "purge --dry-run"),

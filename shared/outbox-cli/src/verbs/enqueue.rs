@@ -1,4 +1,4 @@
-//! `outbox enqueue`: a file of messages into the outbox, a thousand to a transaction.
+//! `outbox enqueue`: writes a file of messages in one transaction, or a pipe's as they arrive.
 //!
 //! `source` opens the file, `reader` parses it, and `chunks` divides it. `feed` runs those three in
 //! a thread, and `transaction` writes what they deliver.
@@ -68,10 +68,12 @@ pub(crate) async fn run(args: EnqueueArgs, output: Output) -> Result<Exit, Failu
     let progress = ProgressBar::new_spinner();
     let producer = Producer::new(&context.schema);
     let writer = Writer { context: &context, producer, progress: &progress, stop: &stop };
-    let mut enqueued = Enqueued { last_line: args.from_line - 1, ..Enqueued::default() };
+    let from_line = args.from_line;
+    let mut enqueued = Enqueued { last_line: from_line - 1, ..Enqueued::default() };
 
     let feed = stop.run_until_cancelled(Feed::open(args, progress.clone())).await.transpose()?;
     let started = Instant::now();
+    let is_file = feed.as_ref().is_some_and(Feed::is_file);
     let end = match feed {
         Some(feed) => enqueue(&writer, feed, &mut enqueued).await,
         None => Err(stopped()),
@@ -86,7 +88,16 @@ pub(crate) async fn run(args: EnqueueArgs, output: Output) -> Result<Exit, Failu
             // The failure matters more than a closed standard output.
             _ = output.show(&enqueued, String::new);
         }
-        return Err(failure.and(&enqueued.how_to_go_on()));
+        return Err(failure.and(&enqueued.how_to_go_on(is_file)));
+    }
+    // A pipe that was stopped after its last line names the line after it, so that start is valid.
+    let last_start = if is_file { enqueued.last_line.max(1) } else { enqueued.last_line + 1 };
+    if from_line > last_start {
+        return Err(Failure::usage(format!(
+            "--from-line {from_line} is past the end of the input, which is line {}: nothing was \
+             enqueued",
+            enqueued.last_line
+        )));
     }
     output.show(&enqueued, || {
         let seconds = started.elapsed().as_secs_f64();
@@ -105,7 +116,7 @@ async fn enqueue(
     mut feed: Feed,
     enqueued: &mut Enqueued,
 ) -> Result<(), Failure> {
-    let Writer { context, progress, stop, .. } = *writer;
+    let Writer { context, stop, .. } = *writer;
     let open = async || {
         context.store()?.check_version().await.map_err(|error| context.failure(error))?;
         Ok(connect(&context.settings.database).await?)
@@ -113,15 +124,8 @@ async fn enqueue(
     let mut client = unless_stopped(stop, open()).await?;
 
     let mut can_wake = true;
-    let started = Instant::now();
     while let Some(chunk) = unless_stopped(stop, feed.first()).await? {
         if chunk.messages.is_empty() {
-            if chunk.lines_read < enqueued.last_line {
-                let last = chunk.lines_read;
-                writer.warn(&format!(
-                    "--from-line is past the end of the input, which is line {last}"
-                ));
-            }
             enqueued.last_line = chunk.lines_read;
             continue;
         }
@@ -131,7 +135,6 @@ async fn enqueue(
             client = unless_stopped(stop, open()).await?;
         }
         writer.write(&mut client, chunk, &mut feed, enqueued).await?;
-        progress.set_message(enqueued.with_rate(started));
 
         // A slow pipe may never end, so its messages can't wait for the last wake.
         if feed.is_slow
@@ -170,15 +173,21 @@ fn is_none(count: &u64) -> bool {
 
 impl Enqueued {
     /// What is in the outbox after a failure, and what to do about the rest.
-    fn how_to_go_on(&self) -> String {
+    fn how_to_go_on(&self, is_file: bool) -> String {
         let last_line = self.last_line;
         let next = last_line + 1;
         if let Some(InDoubt { last_line: last, transaction }) = &self.in_doubt {
+            let ways = if is_file {
+                "the whole file is enqueued; if aborted, run the same command again".to_owned()
+            } else {
+                format!(
+                    "continue with --from-line {}; if aborted, with --from-line {next}",
+                    last + 1
+                )
+            };
             return format!(
                 "the commit of lines {next} to {last} got no answer. Run SELECT \
-                 pg_xact_status('{transaction}') in the database: if it says committed, continue \
-                 with --from-line {}; if aborted, with --from-line {next}",
-                last + 1
+                 pg_xact_status('{transaction}') in the database: if it says committed, {ways}"
             );
         }
         match (self.n_messages + self.n_there, last_line) {
@@ -189,8 +198,8 @@ impl Enqueued {
     }
 
     /// `20000 messages, 8000 a second`.
-    fn with_rate(&self, since: Instant) -> String {
-        let elapsed_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
+    fn with_rate(&self, elapsed: Duration) -> String {
+        let elapsed_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX).max(1);
         let rate = (self.n_messages + self.n_there).saturating_mul(1_000) / elapsed_ms;
         format!("{}, {rate} a second", messages(self.n_messages + self.n_there))
     }

@@ -31,9 +31,9 @@ async fn waiting_for_a_pipe(db: &Database, option: &str) -> Child {
     child
 }
 
-/// Starts `outbox enqueue` on 1,200 lines, and waits until message 1100 is blocked by a lock that
-/// `db` holds.
-async fn blocked(db: &Database, timing: &str, on_cancel: &str) -> Child {
+/// Starts `outbox enqueue` on 1,100 lines, and waits until the last is blocked by a lock that `db`
+/// holds. A pipe has committed the others by then.
+async fn blocked(db: &Database, is_pipe: bool, timing: &str, on_cancel: &str) -> Child {
     db.run(&format!(
         "CREATE FUNCTION wait() RETURNS trigger LANGUAGE plpgsql AS $$
          BEGIN
@@ -50,7 +50,13 @@ async fn blocked(db: &Database, timing: &str, on_cancel: &str) -> Child {
          SELECT pg_advisory_lock(1)"
     ))
     .await;
-    let child = start(&db.url(), file_of(&lines(1..=1_200)), &[]);
+    let input = if is_pipe { Stdio::piped() } else { file_of(&lines(1..=1_100)) };
+    let mut child = start(&db.url(), input, &[]);
+    if is_pipe {
+        write(&mut child, lines(1..=1_099)).await;
+        committed(db, 1_099).await;
+        write(&mut child, lines(1_100..=1_100)).await;
+    }
     db.lock_waits(1).await;
     child
 }
@@ -81,35 +87,47 @@ async fn under_nohup_a_hangup_changes_nothing() {
 
 #[tokio::test]
 async fn a_signal_cancels_a_blocked_insert_or_commit_and_resuming_adds_no_duplicates() {
-    for timing in ["IMMEDIATE", "DEFERRED"] {
-        let db = Database::fresh().await;
-        let child = blocked(&db, timing, "RAISE").await;
-        send(&child, Signal::TERM);
-        let (code, answer, output) = ended(child).await;
-        let expected = json!({ "enqueued": 1_000, "last_line": 1_000, "next_line": 1_001 });
-        assert_eq!((code, answer), (Some(1), expected), "{output}");
-        db.lock_waits(0).await;
+    for (is_pipe, n_committed) in [(false, 0), (true, 1_099)] {
+        for timing in ["IMMEDIATE", "DEFERRED"] {
+            let db = Database::fresh().await;
+            let child = blocked(&db, is_pipe, timing, "RAISE").await;
+            send(&child, Signal::TERM);
+            let (code, answer, output) = ended(child).await;
+            let next = n_committed + 1;
+            let expected =
+                json!({ "enqueued": n_committed, "last_line": n_committed, "next_line": next });
+            assert_eq!((code, answer), (Some(1), expected), "{output}");
+            db.lock_waits(0).await;
 
-        db.run("SELECT pg_advisory_unlock(1)").await;
-        ended(start(&db.url(), file_of(&lines(1..=1_200)), &["--from-line", "1001"])).await;
-        let all: Vec<String> = (1..=1_200).map(|n: u32| n.to_string()).collect();
-        assert_eq!(payloads(&db).await, all);
+            db.run("SELECT pg_advisory_unlock(1)").await;
+            let args = ["--from-line", &next.to_string()];
+            ended(start(&db.url(), file_of(&lines(1..=1_200)), &args)).await;
+            let all: Vec<String> = (1..=1_200).map(|n: u32| n.to_string()).collect();
+            assert_eq!(payloads(&db).await, all);
+        }
     }
 }
 
 #[tokio::test]
 async fn a_commit_in_doubt_is_reported_with_a_query_for_its_outcome() {
-    let db = Database::fresh().await;
-    let child = blocked(&db, "DEFERRED", "NULL").await;
-    send(&child, Signal::INT);
-    let (_, answer, output) = ended(child).await;
-    assert_eq!((answer.get("next_line"), &answer["in_doubt"]["last_line"]), (None, &json!(1_200)));
-    assert!(output.contains("committed, continue with --from-line 1201"), "{output}");
-    assert!(output.contains("aborted, with --from-line 1001"), "{output}");
+    for (is_pipe, advice) in [
+        (false, "committed, the whole file is enqueued; if aborted, run the same command again"),
+        (true, "committed, continue with --from-line 1101; if aborted, with --from-line 1100"),
+    ] {
+        let db = Database::fresh().await;
+        let child = blocked(&db, is_pipe, "DEFERRED", "NULL").await;
+        send(&child, Signal::INT);
+        let (_, answer, output) = ended(child).await;
+        assert_eq!(
+            (answer.get("next_line"), &answer["in_doubt"]["last_line"]),
+            (None, &json!(1_100))
+        );
+        assert!(output.contains(advice), "{output}");
 
-    let query = output.split_once("Run ").unwrap().1.split_once(" in the database").unwrap().0;
-    assert_eq!(db.value::<String>(query).await, "in progress");
-    db.run("SELECT pg_advisory_unlock(1)").await;
-    committed(&db, 1_200).await;
-    assert_eq!(db.value::<String>(query).await, "committed");
+        let query = output.split_once("Run ").unwrap().1.split_once(" in the database").unwrap().0;
+        assert_eq!(db.value::<String>(query).await, "in progress");
+        db.run("SELECT pg_advisory_unlock(1)").await;
+        committed(&db, 1_100).await;
+        assert_eq!(db.value::<String>(query).await, "committed");
+    }
 }

@@ -1,9 +1,12 @@
 //! `outbox enqueue` prepares its statement in each transaction.
 
+use std::process::Stdio;
+
 use outbox_tests::Database;
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 
-use super::{enqueue, lines};
+use super::pipes::{committed, write};
+use super::{ended, enqueue, lines, start};
 use crate::database::pooler::PgBouncer;
 
 /// Each message's correlation id says whether a client had prepared a statement for it.
@@ -37,7 +40,9 @@ async fn the_statement_is_prepared_directly_and_behind_any_pooler_and_an_error_k
         db.run("DELETE FROM outbox.message").await;
         let (code, output) = enqueue(&url, &input, &[]).await;
         assert!(code == Some(1) && output.contains("line 1007: "), "{output}");
-        assert_eq!(counts(&db).await, [1_000, 1_000]);
+        let (code, output) = enqueue(&url, &lines(1..=1_006), &[]).await;
+        assert_eq!(code, Some(0), "{output}");
+        assert_eq!(counts(&db).await, [1_006, 1_006]);
     }
 }
 
@@ -50,9 +55,13 @@ async fn a_name_that_another_client_left_in_a_pooled_session_does_no_harm_and_no
     tokio::spawn(connection);
     other.batch_execute("PREPARE s0 AS SELECT 1").await.unwrap();
 
-    let (code, output) = enqueue(&pgbouncer.url(&url), &lines(1..=1_002), &[]).await;
+    let mut child = start(&pgbouncer.url(&url), Stdio::piped(), &[]);
+    write(&mut child, lines(1..=1)).await;
+    committed(&db, 1).await;
+    write(&mut child, lines(2..=3)).await;
+    let (code, _, output) = ended(child).await;
     assert_eq!(code, Some(0), "{output}");
-    assert_eq!(counts(&db).await, [1_002, 2], "only the first transaction met the name");
+    assert_eq!(counts(&db).await, [3, 2], "only the first transaction met the name");
     let left = other.simple_query("SELECT name FROM pg_prepared_statements").await.unwrap();
     assert_eq!(left.iter().filter(|it| matches!(it, SimpleQueryMessage::Row(_))).count(), 1);
 }

@@ -87,6 +87,18 @@ async fn logins_with_grants_of_their_own_can_record_read_and_give_up_failures() 
 }
 
 #[tokio::test]
+async fn a_producer_with_grants_of_its_own_can_look_up_commit_order() {
+    let db = at_version(25).await;
+    db.run("GRANT EXECUTE ON FUNCTION outbox.lock_groups TO outbox_consumer").await;
+    Tool::Psql.upgrade(&db).await.unwrap();
+    let may = |role| {
+        format!("has_function_privilege('{role}', 'outbox.has_commit_order(text)', 'EXECUTE')")
+    };
+    let both = format!("SELECT ARRAY[{}, {}]", may("outbox_consumer"), may("outbox_relay"));
+    assert_eq!(db.value::<Vec<bool>>(&both).await, [true, false]);
+}
+
+#[tokio::test]
 async fn a_table_inbox_failure_of_the_application_is_not_taken_over() {
     let db = at_version(25).await;
     db.run("CREATE TABLE outbox.inbox_failure (sqs_id text)").await;

@@ -1,5 +1,5 @@
-//! Divides a file's messages into transactions. Each ends with a line, so that `--from-line` can
-//! continue after it.
+//! Divides the input into a pipe's transactions. Each ends with a line, so that `--from-line` can
+//! continue after it. For a regular file, `feed` joins them into one.
 
 use std::io::BufRead;
 use std::mem;

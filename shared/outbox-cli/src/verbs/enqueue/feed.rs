@@ -45,12 +45,20 @@ impl Feed {
                 let lines = Arc::default();
                 _ = opened.send(Ok(is_pipe.then(|| Arc::clone(&lines))));
                 let reader = FileReader::new(text, args.from_line, args.keep_backslashes);
-                let end = send_all(Chunks::new(reader, lines), is_pipe, &sender);
+                let chunks = Chunks::new(reader, lines);
+                let send =
+                    |chunk| sender.blocking_send(Ok(Some(chunk))).map_err(|_| reader_stopped());
+                let end = if is_pipe { send_pipe(chunks, send) } else { send_file(chunks, send) };
                 _ = sender.blocking_send(end.map(|()| None));
             }
         });
         let lines = on_open.await.map_err(|_| reader_stopped())??;
         Ok(Self { chunks, lines, is_slow: false })
+    }
+
+    /// Whether the input is a regular file, and so one transaction.
+    pub(super) fn is_file(&self) -> bool {
+        self.lines.is_none()
     }
 
     /// The first chunk of the next transaction, or `None` at the end of the input.
@@ -96,14 +104,28 @@ fn show_size(progress: &ProgressBar, n_bytes: Option<u64>) {
     n_bytes.inspect(|&n_bytes| progress.set_length(n_bytes));
 }
 
-fn send_all(
+/// Sends all chunks as one transaction. It reads one ahead, to know which is the last.
+fn send_file(
     mut chunks: impl Iterator<Item = Result<Chunk, BadLine>>,
-    is_pipe: bool,
-    sender: &mpsc::Sender<NextChunk>,
+    send: impl Fn(Chunk) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let send = |chunk| sender.blocking_send(Ok(Some(chunk))).map_err(|_| reader_stopped());
+    let mut last = chunks.next().ok_or_else(reader_stopped)??;
     while let Some(chunk) = chunks.next().transpose()? {
-        if chunk.ends_transaction || !is_pipe {
+        if chunk.messages.is_empty() {
+            last.lines_read = chunk.lines_read;
+        } else {
+            send(Chunk { ends_transaction: false, ..mem::replace(&mut last, chunk) })?;
+        }
+    }
+    send(Chunk { ends_transaction: true, ..last })
+}
+
+fn send_pipe(
+    mut chunks: impl Iterator<Item = Result<Chunk, BadLine>>,
+    send: impl Fn(Chunk) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    while let Some(chunk) = chunks.next().transpose()? {
+        if chunk.ends_transaction {
             send(chunk)?;
         } else {
             spool(chunk, &mut chunks)?.try_for_each(|chunk| send(chunk?))?;

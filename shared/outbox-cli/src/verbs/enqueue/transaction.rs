@@ -16,6 +16,7 @@ use super::feed::Feed;
 use super::given::FileMessage;
 use super::{Enqueued, InDoubt, stopped};
 use crate::context::Context;
+use crate::output::plain;
 use crate::wake::warn;
 
 /// After a signal, a commit gets this long before it is cancelled, and as long again to answer.
@@ -85,10 +86,15 @@ impl Writer<'_> {
             self.producer.prepare(&transaction).await.map_err(|error| self.failed(error))?;
         let has_more_chunks = !chunk.ends_transaction;
         loop {
-            let messages = chunk.messages.iter().map(|(_, written)| &written.message);
-            let locked = self.producer.lock_groups(&transaction, messages, has_more_chunks);
-            locked.await.map_err(|error| self.failed(error))?;
+            if has_more_chunks && feed.is_file() {
+                self.refuse_commit_order(&transaction, &chunk).await?;
+            } else {
+                let messages = chunk.messages.iter().map(|(_, written)| &written.message);
+                let locked = self.producer.lock_groups(&transaction, messages, has_more_chunks);
+                locked.await.map_err(|error| self.failed(error))?;
+            }
             self.insert(&transaction, &prepared, &chunk, after).await?;
+            self.progress.set_message(after.with_rate(self.progress.elapsed()));
             if chunk.ends_transaction {
                 break;
             }
@@ -98,6 +104,23 @@ impl Writer<'_> {
         after.last_line = chunk.lines_read;
         let id = self.producer.transaction_id(&transaction).await;
         Ok((transaction, id.map_err(|error| self.failed(error))?))
+    }
+
+    /// With commit order, other producers would wait until the whole file is committed.
+    async fn refuse_commit_order(
+        &self,
+        transaction: &Transaction<'_>,
+        chunk: &Chunk,
+    ) -> Result<(), Failure> {
+        let messages = chunk.messages.iter().map(|(_, written)| &written.message);
+        let found = self.producer.with_commit_order(transaction, messages).await;
+        let found = found.map_err(|error| self.failed(error))?;
+        let Some(destination) = found.first() else { return Ok(()) };
+        Err(Failure::problem(format!(
+            "{} has commit order, so a file of this size would block its producers until the end. \
+             Pipe it instead, which commits in parts: cat FILE | outbox enqueue --file -",
+            plain(destination)
+        )))
     }
 
     async fn insert(

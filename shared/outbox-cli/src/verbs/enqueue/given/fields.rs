@@ -19,6 +19,9 @@ const MAX_FIELD_BYTES: usize = 4 << 20;
 /// An error quotes an unknown key, so keys must be short.
 const MAX_KEY_BYTES: usize = 256;
 
+/// What our exports have in `status`.
+const STATUSES: [&str; 4] = ["pending", "claimed", "dispatched", "dead"];
+
 /// Fields of rows and replies that no producer sets. They are ignored.
 const IGNORED_FIELDS: &[&str] = &[
     "advice",
@@ -53,7 +56,6 @@ const IGNORED_FIELDS: &[&str] = &[
     "pending_status",
     "replay_id",
     "skip_to",
-    "status",
     "waits_for",
     "claim_token",
 ];
@@ -132,6 +134,18 @@ impl<'de, A: MapAccess<'de>> ProducerFields<A> {
                             "the message was erased, so it can't be sent again; leave out rows with erased_at",
                         ));
                     }
+                }
+                "status" => {
+                    // Another outbox's status may mean that the row was sent, or must never be.
+                    let status = serde_json::from_str::<String>(self.raw(&name)?.get());
+                    if !status.is_ok_and(|status| STATUSES.contains(&status.as_str())) {
+                        return Err(A::Error::custom(format!(
+                            "status is not one of {}; export only the rows to send, and leave that \
+                             column out",
+                            STATUSES.join(", ")
+                        )));
+                    }
+                    self.is_of_row = true;
                 }
                 "sent_as" => self.sent_as = self.value(&name)?,
                 _ if IGNORED_FIELDS.contains(&name.as_str()) => {

@@ -97,3 +97,18 @@ fn an_export_that_lacks_the_payload_or_headers_is_refused() {
     }
     assert!(read(r#"{"destination":"d","message_type":"t"}"#).unwrap_err().contains("missing"));
 }
+
+#[test]
+fn only_a_status_of_our_own_exports_is_accepted() {
+    let with = |status: &str| {
+        read(&format!(
+            r#"{{"destination":"d","message_type":"t","payload":"p","status":{status}}}"#
+        ))
+    };
+    for status in ["pending", "claimed", "dispatched", "dead"] {
+        assert_eq!(with(&format!("\"{status}\"")).unwrap().len(), 1);
+    }
+    for status in [r#""SENT""#, r#""sent""#, r#""PENDING""#, r#""""#, "2", "true", "null"] {
+        assert!(with(status).unwrap_err().contains("status is not one of"), "{status}");
+    }
+}
