@@ -15,6 +15,7 @@ mod commit_order;
 mod doctor;
 mod enqueue;
 mod erase;
+mod expired;
 mod give_up;
 mod health;
 mod list;

@@ -93,8 +93,8 @@ function Action({ verb, what, selected, isLarge, destination }) {
     begin();
     const request = { ...asCounted, counted: preview?.counted, ...terms, ...limits, rate: rate && Number(rate) };
     const outcome = await send(command, request, UNANSWERED);
-    const { redriven: nRedriven, skipped, already_there, pause } = outcome;
-    const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) } : undefined;
+    const { redriven: nRedriven, skipped, already_there, expired, pause } = outcome;
+    const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) + (expired ?? 0) } : undefined;
     // The pause may be newer than the status that the dialog showed.
     const stays = command === "pause" ? "It was already paused" : "It is still paused";
     const details = [
@@ -153,14 +153,17 @@ const whose = ({ by, since, seconds, reason }) =>
   html`by <bdi>${by}</bdi> ${ago(seconds)}, at ${time(since)}${reason ? html`: <q><bdi>${reason}</bdi></q>` : "."}`;
 
 /** @param {Button} verb @param {string} what @param {Outcome} outcome */
-function describe(verb, what, { redriven, discarded, skipped, already_there, paused, resumed, note }, nCounted = 0) {
+function describe(verb, what, { redriven, discarded, skipped, already_there, expired, paused, resumed, note }, nCounted = 0) {
   const n = redriven ?? discarded;
-  const nChanged = skipped === null ? 0 : nCounted - (n ?? 0) - (skipped ?? 0) - (already_there ?? 0);
+  // A re-route is counted like a discard, which includes the expired messages.
+  const nExpired = verb === "Re-route" ? (expired ?? 0) : 0;
+  const nChanged = skipped === null ? 0 : nCounted - (n ?? 0) - (skipped ?? 0) - (already_there ?? 0) - nExpired;
   const sentences = [
     (n ?? paused ?? resumed) ? `${VERBS[verb].past} ${n ? counted(n) : what}.` : "Nothing changed.",
     skipped &&
       `Skipped ${counted(skipped)}: being sent, locked, erased, already attempted, or behind an earlier message of their group, which may be dead.`,
     skipped === null && "Some messages may have been skipped.",
+    expired && `Skipped ${counted(expired)} that expired. To send such messages late, select them by their code.`,
     already_there && `Did not move ${counted(already_there)}: the new destination already has them, or their message ids.`,
     nChanged > 0 && `${counted(nChanged)} no longer matched: sent, changed or deleted since the count.`,
     note && `Note: ${note}.`,

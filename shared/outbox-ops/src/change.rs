@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
+use crate::advice::EXPIRED;
 use crate::change::action::Action;
 use crate::change::kind::{Change, Takes};
 use crate::change::progress::Progress;
@@ -102,6 +103,15 @@ impl Operation {
         // These two choose the query (`Takes`), and need no filter.
         selection.status.take_if(|status| matches!(status, State::Pending | State::Dead));
         Criteria { cutoff: self.counted, except_destination: self.to.clone(), ..selection.into() }
+    }
+
+    /// The messages that this verb takes. A redrive restarts a message's age, so it would send
+    /// expired ones that nobody wants any more. It takes them only if they are named by id or code.
+    fn criteria_for(&self, action: Action) -> Criteria {
+        let MessageSelection { row_ids, message_id, code, .. } = &self.selection;
+        let names_them = row_ids.is_some() || message_id.is_some() || code.is_some();
+        let skips_expired = action == Action::Redrive && !self.is_for_waiting() && !names_them;
+        Criteria { except_code: skips_expired.then_some(EXPIRED), ..self.criteria() }
     }
 
     /// The requested selection and the operation's id, for the audit. Every batch but the last also

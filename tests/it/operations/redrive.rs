@@ -85,6 +85,14 @@ pub(crate) async fn dead(db: &Database, n: i64, destination: &str, code: &str) -
     dead_of(db, n, destination, "NULL", code).await
 }
 
+/// Inserts `n` messages that have expired.
+pub(crate) async fn expired(db: &Database, n: i64, destination: &str) -> Vec<i64> {
+    let ids = dead(db, n, destination, "expired").await;
+    db.run("UPDATE outbox.message SET dead_reason = 'expired' WHERE last_error_code = 'expired'")
+        .await;
+    ids
+}
+
 /// The columns that a claim or a mark writes are reset, except `claimed_by`. The producer's columns
 /// don't change, and the next run delivers the message.
 #[tokio::test]

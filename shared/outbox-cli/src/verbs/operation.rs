@@ -111,7 +111,7 @@ async fn execute(
         let skipped = if summary.reports_claimed() { preview.skipped } else { Some(0) };
         // Without a match nobody is asked, so a message that arrives now must stay as it is.
         if preview.matched == 0 {
-            return show_no_change(action, skipped, summary, output);
+            return show_no_change(action, skipped, preview.expired, summary, output);
         }
         if !is_agreed && !confirm(operation.change(action), operation, &preview, is_to_unused)? {
             return Err(Failure::problem(format!("nothing was {}", action.past())));
@@ -152,13 +152,15 @@ async fn execute(
 fn show_no_change(
     action: Action,
     skipped: Option<u64>,
+    expired: u64,
     summary: OperationSummary<'_>,
     output: Output,
 ) -> Result<Exit, Failure> {
     let (operation, progress) = (Uuid::new_v4(), None);
     match action {
         Action::Redrive => {
-            let reply = Redriven { redriven: 0, skipped, operation, already_there: 0, progress };
+            let reply =
+                Redriven { redriven: 0, skipped, expired, operation, already_there: 0, progress };
             summary.with_redrive(&reply).show(&reply, output)
         }
         Action::Discard => {

@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use crate::change::Operation;
 use crate::change::action::Action;
-use crate::change::count::{count_already_there, count_matches};
+use crate::change::count::{count_already_there, count_expired, count_matches};
 use crate::change::kind::{Change, Takes};
 use crate::change::progress::{IdBatch, Progress, SortKey};
 use crate::failure::VerbError;
@@ -85,7 +85,8 @@ impl<'a> Batches<'a> {
             (progress.began_us, progress.last_id) = (now.at_us(), now.last_id());
         }
         let cutoff = operation.counted.unwrap_or_else(|| progress.beginning());
-        let (change, criteria) = (operation.change(action), operation.criteria().up_to(cutoff));
+        let (change, criteria) =
+            (operation.change(action), operation.criteria_for(action).up_to(cutoff));
         if is_first_step {
             // Later, the moved messages can't be told from these.
             progress.n_there_before =
@@ -237,6 +238,15 @@ impl<'a> Batches<'a> {
         }
         let n_left = self.limits.in_time(self.count_left()).await.ok()?;
         Some(n_left.saturating_sub(self.progress.n_already_there))
+    }
+
+    /// Counts the expired matches that a redrive has left out. Like [`Self::count_skipped`], it may
+    /// return `None`.
+    pub(super) async fn count_expired(&self) -> Option<u64> {
+        if self.needs_another_step {
+            return None;
+        }
+        self.limits.in_time(Box::pin(count_expired(self.store, &self.criteria))).await.ok()
     }
 
     async fn count_left(&self) -> Result<u64, Error> {

@@ -53,6 +53,9 @@ pub struct Preview {
     /// For a move: the matches that it leaves out, because they have that destination already.
     #[serde(default, skip_serializing_if = "is_default")]
     pub already_there: u64,
+    /// For a redrive: the matches that it leaves out, because they have expired.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub expired: u64,
     /// Pass it on with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
@@ -112,7 +115,8 @@ impl Operation {
         let cutoff = read_cutoff(store).await?;
         let selection = self.selection.fixed_at(cutoff.at_us() / 1_000);
         let with_times = (selection != self.selection).then(|| selection.clone());
-        let criteria = Self { selection, ..self.clone() }.criteria().up_to(cutoff.while_counting());
+        let criteria =
+            Self { selection, ..self.clone() }.criteria_for(action).up_to(cutoff.while_counting());
 
         let change = self.change(action);
         let already_there = Box::pin(count_already_there(store, &criteria, change)).await?;
@@ -124,6 +128,7 @@ impl Operation {
             }
             return Ok(Preview {
                 already_there,
+                expired: Box::pin(count_expired(store, &criteria)).await?,
                 counted: Some(cutoff),
                 selection: with_times,
                 ..dead
@@ -216,6 +221,14 @@ pub(super) async fn count_already_there(
         return Err(VerbError::Usage(ALREADY_THERE.to_owned()));
     }
     Ok(n_there)
+}
+
+/// For a redrive: counts the expired matches that it leaves out.
+pub(super) async fn count_expired(store: &Store, criteria: &Criteria) -> Result<u64, Error> {
+    let Some(code) = criteria.except_code else { return Ok(0) };
+    let mut expired = Criteria { except_code: None, ..criteria.clone() };
+    expired.selection.code = Some(code.to_owned());
+    Ok(count_dead(store, &expired, false).await?.matched.unsigned_abs())
 }
 
 /// Counts the dead matches or the unfinished ones, whichever the change is for.

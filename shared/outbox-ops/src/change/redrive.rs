@@ -30,6 +30,9 @@ pub struct Redriven {
     /// Messages that were not moved, because the new destination already has their message id.
     #[serde(default, skip_serializing_if = "is_default")]
     pub already_there: u64,
+    /// Matches that stay dead, because they have expired. `skipped` doesn't include them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub expired: u64,
     /// Set if this was a step, and work is left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(skip))]
@@ -50,9 +53,12 @@ impl Operation {
         }
         let progress = batches.next_step();
         let n_there = batches.progress.n_already_there + batches.progress.n_there_before;
+        // Unless both are counted, the reply must not say that nothing is left.
+        let counts = batches.count_skipped().await.zip(batches.count_expired().await);
         Ok(Redriven {
             redriven: batches.progress.n_messages,
-            skipped: batches.count_skipped().await,
+            skipped: counts.map(|(n_skipped, _)| n_skipped),
+            expired: counts.map_or(0, |(_, n_expired)| n_expired),
             operation: batches.progress.operation,
             // The last step reports the total.
             already_there: if progress.is_some() { 0 } else { n_there },

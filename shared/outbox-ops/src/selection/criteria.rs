@@ -34,6 +34,8 @@ pub(crate) struct Criteria {
     pub(crate) with_claimed: bool,
     /// A move leaves out the messages that have its destination already.
     pub(crate) except_destination: Option<String>,
+    /// A redrive leaves out expired messages, unless they are named.
+    pub(crate) except_code: Option<&'static str>,
     /// Without one, each query selects by the time at which it runs.
     pub(crate) cutoff: Option<Cutoff>,
 }
@@ -87,6 +89,9 @@ impl Criteria {
         }
         if let Some(name) = &self.except_destination {
             filters["except_destination"] = json!(name);
+        }
+        if let Some(code) = self.except_code {
+            filters["except_code"] = json!(code);
         }
         if let Some(text) = &self.payload_text {
             filters["payload_text"] = json!(text);

@@ -140,3 +140,18 @@ async fn a_redrive_names_the_source_where_it_skipped_a_message() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn a_redrive_of_all_sources_skips_and_counts_expired_messages() {
+    let db = tenants(&["acme", "globex"]).await;
+    for tenant in ["acme", "globex"] {
+        add_dead_message(&db, tenant).await;
+    }
+    db.run("UPDATE globex.message SET dead_reason = 'expired', last_error_code = 'expired'").await;
+    let left_out = "leaves out 1 message that expired";
+    run_for_all(&db, "redrive --all --dry-run", 0, &["would redrive 1 message", left_out]).await;
+    let redrive = "redrive --all --reason r --yes";
+    run_for_all(&db, redrive, 1, &["redrove 1 message", "skipped 1 message that expired"]).await;
+    run_for_all(&db, "redrive --all --dry-run", 1, &[left_out]).await;
+    assert_eq!(count(&db, "dead_letter").await, 1);
+}

@@ -8,6 +8,8 @@ use outbox_ops::{Change, Preview, Takes, TypeCounts, age_in_words, name_in_words
 use crate::output::{messages, table};
 use crate::verbs::status::screen::dead_by_code;
 
+pub(super) const FOR_EXPIRED: &str = "discard with --code expired, or redrive with it to send late";
+
 /// As many types as a reply has.
 const MAX_TYPES: usize = 10;
 
@@ -21,6 +23,7 @@ pub(super) fn count_lines(change: Change, preview: &Preview) -> Vec<String> {
         (preview.already_there > 0).then(|| {
             format!("this leaves out {} at that destination", messages(preview.already_there))
         }),
+        expired_note([preview]),
         release_note(change, [preview]),
     ];
     lines.into_iter().flatten().collect()
@@ -45,6 +48,13 @@ pub(super) fn scheduled_note<'a>(
         1_u64 => format!("1 of them is scheduled for later, and is due at {last_at}"),
         n => format!("{n} of them are scheduled for later, and the last is due at {last_at}"),
     })
+}
+
+/// Names the expired messages that match, but are not in the count.
+pub(super) fn expired_note<'a>(previews: impl IntoIterator<Item = &'a Preview>) -> Option<String> {
+    let n_expired: u64 = previews.into_iter().map(|preview| preview.expired).sum();
+    (n_expired > 0)
+        .then(|| format!("this leaves out {} that expired: {FOR_EXPIRED}", messages(n_expired)))
 }
 
 /// Names the waiting messages that match, but are not in the count.

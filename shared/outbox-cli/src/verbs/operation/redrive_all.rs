@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use outbox_ops::{Action, Failure, Operation, Preview, Redriven, Request};
 use serde::Serialize;
 
-use super::count::{release_note, scheduled_note, table_of_types};
+use super::count::{expired_note, release_note, scheduled_note, table_of_types};
 use super::summary::{OperationSummary, UNUSED_DESTINATION};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
@@ -68,13 +68,15 @@ pub(super) async fn run(
             table_of_types(previews.results()),
             Some(line),
             scheduled_note(previews.results()),
+            expired_note(previews.results()),
             release_note(operation.change(Action::Redrive), previews.results()),
         ];
         lines.into_iter().flatten().collect::<Vec<_>>().join("\n") + &note
     });
     // Without a match nobody is asked, so a message that dies now must not be redriven.
     if operation.dry_run || (plan.is_none() && !terms.yes) {
-        return previews.expecting_any(|preview| preview.matched > 0, NO_MATCH).show(output, plan);
+        let problem = expired_note(previews.results()).unwrap_or_else(|| NO_MATCH.to_owned());
+        return previews.expecting_any(|preview| preview.matched > 0, &problem).show(output, plan);
     }
     if !terms.yes && !ask(&format!("{}\nRedrive them?", previews.text(plan)))? {
         return Err(Failure::problem("nothing was redriven"));
@@ -96,7 +98,8 @@ pub(super) async fn run(
     let redriven = in_words(all.results().map(|source| source.reply.redriven).sum());
     let has_redriven = |source: &SourceRedrive| source.reply.redriven > 0;
     let totals = all.line_where(&format!("redrove {redriven}"), has_redriven);
-    all.expecting_any(has_redriven, NO_MATCH).show(output, totals.map(|line| line + &note))
+    let has_matched = |source: &SourceRedrive| has_redriven(source) || source.reply.expired > 0;
+    all.expecting_any(has_matched, NO_MATCH).show(output, totals.map(|line| line + &note))
 }
 
 /// Also returns whether `--to` names a destination that no source has used.

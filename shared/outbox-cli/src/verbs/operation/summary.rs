@@ -6,7 +6,7 @@ use outbox_ops::{
 use outbox_runtime::advice::Command;
 use serde::Serialize;
 
-use super::count::{at_most, count_lines};
+use super::count::{FOR_EXPIRED, at_most, count_lines};
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 
@@ -28,6 +28,7 @@ pub(super) struct OperationSummary<'a> {
     /// `None` if they could not be counted.
     n_skipped: Option<u64>,
     n_already_there: u64,
+    n_expired: u64,
     /// How many messages the count has found, with those that it left out. `None` without a count.
     n_found: Option<u64>,
     /// How many of those the change must take or report.
@@ -50,6 +51,7 @@ impl<'a> OperationSummary<'a> {
             n_messages: 0,
             n_skipped: Some(0),
             n_already_there: 0,
+            n_expired: 0,
             n_found: None,
             n_expected: 0,
         }
@@ -65,7 +67,7 @@ impl<'a> OperationSummary<'a> {
         let n_found = n_found(preview);
         let n_expected =
             if self.reports_claimed() { n_found } else { n_found - preview.skipped.unwrap_or(0) };
-        Self { n_found: Some(n_found), n_expected, ..self }
+        Self { n_found: Some(n_found + preview.expired), n_expected, ..self }
     }
 
     pub(super) fn with_dry_run(self, preview: &Preview) -> Self {
@@ -73,7 +75,7 @@ impl<'a> OperationSummary<'a> {
         let mut lines = count_lines(self.change, preview);
         lines.push(format!("dry run: would affect {}", at_most(self.change, n_messages)));
         let headline = lines.join("\n");
-        Self { headline, n_messages, n_found: Some(n_found(preview)), ..self }
+        Self { headline, n_messages, n_found: Some(n_found(preview) + preview.expired), ..self }
     }
 
     pub(super) fn with_redrive(self, reply: &Redriven) -> Self {
@@ -88,6 +90,7 @@ impl<'a> OperationSummary<'a> {
             n_messages: reply.redriven,
             n_skipped: reply.skipped,
             n_already_there: reply.already_there,
+            n_expired: reply.expired,
             ..self
         }
     }
@@ -103,6 +106,7 @@ impl<'a> OperationSummary<'a> {
         let is_complete = self.n_messages > 0
             && self.n_skipped == Some(0)
             && self.n_already_there == 0
+            && self.n_expired == 0
             && self.n_messages >= self.n_ids
             && self.n_changed_since() == 0;
         Ok(if is_complete { Exit::Ok } else { Exit::Problem })
@@ -137,7 +141,7 @@ impl<'a> OperationSummary<'a> {
     fn unmatched_note(&self) -> Option<String> {
         let default_state = if self.change.takes() == Takes::Dead { "dead" } else { "pending" };
         let state = self.operation.selection.status.map_or(default_state, State::as_str);
-        let n_matched = self.n_found.or(self.n_handled())?;
+        let n_matched = self.n_found.or(self.n_handled().map(|n| n + self.n_expired))?;
         let n_unmatched_ids = self.n_ids.saturating_sub(n_matched);
         if n_unmatched_ids > 0 {
             Some(format!("{n_unmatched_ids} of the ids matched no {state} message"))
@@ -179,6 +183,9 @@ impl<'a> OperationSummary<'a> {
             lines.push(format!("did not move {stay}: {to} already has them, or their message ids"));
         }
         lines.extend(self.skipped_note());
+        if self.n_expired > 0 {
+            lines.push(format!("skipped {} that expired: {FOR_EXPIRED}", messages(self.n_expired)));
+        }
         if self.n_changed_since() > 0 {
             lines.push(format!(
                 "{} no longer matched (sent, changed or deleted since the count): run the command \
