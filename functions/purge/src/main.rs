@@ -70,7 +70,7 @@ async fn purge(
     let run = metrics.start();
     let (report, result) = match catalogue.read_for_sweep().await.inspect_err(log_failure) {
         Ok(()) => {
-            let ended = purger.run(catalogue, limits, async |_: &Store| Ok(true), |_, _| ()).await;
+            let ended = purger.run(catalogue, limits, async |_, _| Ok(true), |_, _| ()).await;
             (ended.sum(), ended.log().and_then(|()| ended.check_all_visited()))
         }
         Err(failure) => (PurgeReport::default(), Err(failure)),

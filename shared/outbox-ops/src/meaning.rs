@@ -451,6 +451,11 @@ pub const RUN_FAILURES: &[Row] = &[
                  (docs/operating/archive.md#unset-values)",
     },
     Row {
+        codes: "purge_other_outbox",
+        meaning: "a service's purge deleted nothing, because its login reaches another outbox than the relay's",
+        advice: "point OUTBOX_PURGE_DATABASE_URL at the relay's database, and restart the service",
+    },
+    Row {
         codes: "empty_catalogue",
         meaning: "OUTBOX_SOURCES lists no valid source",
         advice: "run its query with the same login. Row security may hide the rows",

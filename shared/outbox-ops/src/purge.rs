@@ -45,7 +45,7 @@ use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::settings::PurgeSettings;
 use outbox_sources::scheduler::{Limits, Visit, VisitCause, VisitOutcome};
 use outbox_sources::{Catalogue, Driver, Host, Outbox};
-use outbox_store::{Error, Store, TimeLimits};
+use outbox_store::{Store, TimeLimits};
 pub use outcome::{PurgeOutcome, has_more, log_failure};
 pub use preview::PurgePreview;
 pub use report::{PurgeFailure, PurgeRefusal, PurgeReport};
@@ -80,7 +80,7 @@ pub struct Purger<'a> {
 impl Purger<'_> {
     /// Purges each outbox of the catalogue's last list that `is_due`, until nothing is left or the
     /// time is up. After each batch, `progress` gets the numbers of messages purged and archived
-    /// since its last call.
+    /// since its last call. If `is_due` fails, nothing is written to that outbox.
     ///
     /// # Cancellation
     /// If the future is dropped, the current batch may or may not be deleted. With an archive, no
@@ -89,7 +89,7 @@ impl Purger<'_> {
         &self,
         catalogue: &Catalogue,
         limits: TimeLimits,
-        is_due: impl AsyncFn(&Store) -> Result<bool, Error>,
+        is_due: impl AsyncFn(&Outbox, &Store) -> Result<bool, Failure>,
         progress: impl Fn(u64, u64),
     ) -> PurgeOutcome {
         let started = Instant::now();
@@ -165,7 +165,9 @@ struct Sweep<'a, D, P> {
     outcome: RefCell<PurgeOutcome>,
 }
 
-impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for Sweep<'_, D, P> {
+impl<D: AsyncFn(&Outbox, &Store) -> Result<bool, Failure>, P: Fn(u64, u64)> Host
+    for Sweep<'_, D, P>
+{
     async fn visit(&self, visit: &Visit) -> VisitOutcome {
         let outbox = self.catalogue.last().find(&visit.source).expect("the list stays the same");
         if self.turn_limits(&outbox).is_none() {
@@ -185,7 +187,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for Sweep<
     }
 }
 
-impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Sweep<'_, D, P> {
+impl<D: AsyncFn(&Outbox, &Store) -> Result<bool, Failure>, P: Fn(u64, u64)> Sweep<'_, D, P> {
     async fn take_turn(
         &self,
         visit: &Visit,
@@ -197,9 +199,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Sweep<'_, D, P>
         let report = PurgeReport::default();
         let mut turn = Turn { settings, run_by, start, outbox, store, pass, report };
 
-        if visit.cause == VisitCause::Sweep
-            && !(self.is_due)(store).await.map_err(|error| turn.explain(&error))?
-        {
+        if visit.cause == VisitCause::Sweep && !(self.is_due)(outbox, store).await? {
             return turn.sit_out().await.map(|()| VisitOutcome::DONE);
         }
 

@@ -14,11 +14,12 @@ use outbox_ops::purge::{Purger, Start, has_more, log_failure};
 use outbox_runtime::advice::Failure;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::{Settings, settings};
-use outbox_sources::{Catalogue, UNNAMED};
+use outbox_sources::{Catalogue, Outbox, UNNAMED};
 use outbox_store::{LastRun, Store, TimeLimits};
 
 use crate::metrics::PrometheusMetrics;
 use crate::own_thread;
+use crate::served::{Served, purge_failure};
 
 const EVERY: Duration = Duration::from_hours(1);
 
@@ -43,11 +44,13 @@ const RETRY_AFTER: Duration = Duration::from_mins(5);
 pub(crate) fn start(
     settings: Settings,
     catalogue: Catalogue,
+    served: Served,
     name: String,
     metrics: Arc<PrometheusMetrics>,
 ) -> Result<(), Failure> {
     let schedule = PurgeSchedule {
         catalogue,
+        served,
         settings: settings.purge,
         replica: Replica { name, grace: GRACE.mul_f64(1.0 + 2.0 * fastrand::f64()) },
         metrics,
@@ -70,6 +73,7 @@ pub(crate) fn start(
 
 struct PurgeSchedule {
     catalogue: Catalogue,
+    served: Served,
     settings: settings::PurgeSettings,
     replica: Replica,
     metrics: Arc<PrometheusMetrics>,
@@ -78,17 +82,21 @@ struct PurgeSchedule {
 impl PurgeSchedule {
     /// Returns how long to wait before the next check. It fails only if no purge could begin.
     async fn purge_what_is_due(&self, is_start: bool) -> Result<Duration, Failure> {
-        let Self { catalogue, settings, replica, metrics } = self;
+        let Self { catalogue, served, settings, replica, metrics } = self;
         catalogue.read_for_sweep().await?;
+        served.read_list().await?;
         let aws = match settings.archive {
             Some(_) => Some(sign_in(Some("OUTBOX_ARCHIVE")).await?),
             None => None,
         };
         let not_due = RefCell::new(Vec::new());
-        let is_due = async |store: &Store| {
+        let is_due = async |outbox: &Outbox, store: &Store| {
             // Taken before the query, so that a slow answer can't make the purge look more recent.
             let queried_at = SystemTime::now();
-            let Some(last) = store.last_runs().await?.purge else { return Ok(true) };
+            let runs = store.last_runs().await.map_err(|error| purge_failure(outbox, &error))?;
+            // A purge that is not due still records its retention, so it needs the check too.
+            Box::pin(served.check(outbox, store)).await?;
+            let Some(last) = runs.purge else { return Ok(true) };
             let wait = replica.wait_after(&last, is_start);
             if !wait.is_zero() {
                 not_due.borrow_mut().push(NextPurge {

@@ -17,6 +17,7 @@ use crate::health::{self, Heartbeat};
 use crate::metrics::PrometheusMetrics;
 use crate::publisher::CountingPublisher;
 use crate::relay::{RelayParts, listed};
+use crate::served::Served;
 use crate::{http, purge, reload};
 
 /// How to run the service.
@@ -73,10 +74,11 @@ impl Service<'_> {
             if let Some(sources) = &mut sources {
                 sources.n_at_once = 1; // The relay's connections come first.
             }
+            let served = Served::new(sources.clone(), settings);
             let catalogue = catalogue_of(sources, &own, SourceRole::Admin)?;
             // Without a value, no alert would fire for a purge that never reaches its database.
             metrics.last_purge_ended_at(SystemTime::now());
-            purge::start(own, catalogue, name.clone(), Arc::clone(&metrics))?;
+            purge::start(own, catalogue, served, name.clone(), Arc::clone(&metrics))?;
         }
         if !relay.enabled {
             tracing::warn!("nothing is sent, because OUTBOX_ENABLED is false");

@@ -8,7 +8,7 @@ use outbox_ops::{BEFORE_FIRST_ID, Failure};
 use outbox_runtime::settings::{PurgeSettings, SourceRole};
 use outbox_runtime::{Program, SdkConfig, Settings};
 use outbox_sources::{Catalogue, UNNAMED};
-use outbox_store::{Marks, Store, TimeLimits};
+use outbox_store::{Marks, TimeLimits};
 use outbox_tests::{Database, Limit, eventually, with_enough_time};
 
 use crate::database::statement;
@@ -62,7 +62,7 @@ impl TestPurge {
         let start = Start::Deployed { behind_after: 3 };
         let purger =
             Purger { settings: &self.settings, aws: self.aws.as_ref(), run_by: "test", start };
-        let run = purger.run(&self.catalogue, limits, async |_: &Store| Ok(true), progress);
+        let run = purger.run(&self.catalogue, limits, async |_, _| Ok(true), progress);
         let mut outcome = Box::pin(run).await;
         let report = outcome.report(UNNAMED);
         outcome

@@ -11,7 +11,7 @@ use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::settings::{PurgeSettings, SourceRole};
 use outbox_sources::{Catalogue, UNNAMED};
-use outbox_store::{Store, TimeLimits};
+use outbox_store::TimeLimits;
 
 use crate::all_sources::AllSources;
 use crate::all_sources::summary::{Judged, Summary};
@@ -64,7 +64,7 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
         progress.set_message(so_far(n_purged.get(), started));
     };
     let mut ended =
-        purger.run(catalogue, TimeLimits::default(), async |_: &Store| Ok(true), count).await;
+        purger.run(catalogue, TimeLimits::default(), async |_, _| Ok(true), count).await;
     progress.finish_and_clear();
 
     if !catalogue.is_single() && only.is_none() {

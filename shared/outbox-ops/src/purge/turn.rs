@@ -222,7 +222,7 @@ impl Turn<'_> {
         }
     }
 
-    pub(super) fn explain(&self, error: &Error) -> Failure {
+    fn explain(&self, error: &Error) -> Failure {
         self.outbox.database.failure(error, ROLE, &self.outbox.schema)
     }
 

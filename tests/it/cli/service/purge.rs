@@ -115,3 +115,52 @@ async fn without_a_purge_login_nothing_is_deleted_even_if_the_relays_login_could
     assert_eq!(service.value("outbox_last_purge_timestamp_seconds").await, None);
     assert_eq!(db.count("dispatched").await, 4);
 }
+
+/// The other outbox is a copy, so it has the same id and the same oids for its tables.
+#[tokio::test]
+async fn a_purge_login_that_reaches_another_outbox_changes_nothing_there_and_sending_goes_on() {
+    for is_due in [true, false] {
+        let (mut db, endpoint) = (Database::fresh().await, Endpoint::start());
+        old(&db, 3).await;
+        db.store().adopt().await.unwrap();
+        let other = db.copy().await;
+        if !is_due {
+            other.run("SELECT outbox.record_run('purge', 'its own', 500, NULL, '{}')").await;
+        }
+        let state = "SELECT concat_ws(' ', (SELECT count(*) FROM outbox.message),
+            (SELECT count(*) FROM outbox.run), (SELECT string_agg(i::text, '') FROM outbox.identity AS i))";
+        let before: String = other.value(state).await;
+
+        let mut command = set_up("outbox", &db.url(), &endpoint);
+        command.env("OUTBOX_PURGE_DATABASE_URL", other.url()).env("OUTBOX_RETENTION_HOURS", "1");
+        let service = Service::start(command).await;
+        let line = service.logs("purge failed").await;
+        assert_eq!(line["error.type"], "purge_other_outbox", "{line}");
+        service.reaches("outbox_failed_purges_total", 1).await;
+        db.pending(1).await;
+        service.reaches("outbox_published_messages_total", 1).await;
+        assert_eq!(other.value::<String>(state).await, before);
+    }
+}
+
+#[tokio::test]
+async fn a_purge_may_reach_the_relays_outbox_by_another_address() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    old(&db, 3).await;
+    let (_proxy, url) = Proxy::to_database(&db.url_as("outbox_relay").await).await;
+    let mut command = set_up("outbox", &url, &endpoint);
+    command.env("OUTBOX_PURGE_DATABASE_URL", db.url_as("outbox_admin").await);
+    Service::start(command).await.reaches("outbox_purged_messages_total", 3).await;
+}
+
+#[tokio::test]
+async fn nothing_is_purged_while_the_relays_database_cannot_be_compared() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    old(&db, 3).await;
+    let (proxy, url) = Proxy::to_database(&db.url()).await;
+    proxy.way(Way::Closed);
+    let mut command = set_up("outbox", &url, &endpoint);
+    command.env("OUTBOX_PURGE_DATABASE_URL", db.url()).env("OUTBOX_ENABLED", "false");
+    Service::start(command).await.logs("could not look up the last purge, retrying").await;
+    assert_eq!(db.count("dispatched").await, 3);
+}
