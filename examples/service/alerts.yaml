@@ -48,6 +48,15 @@ groups:
             {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='dead_messages', namespace=%q, job=%q, app=%q}))"
             $labels.namespace $labels.job $labels.app | query }}{{ .Labels.source }} {{ end }}
 
+      - alert: OutboxDeadWaiting
+        expr: max by (namespace, job, app) (outbox_dead_waiting) > 0
+        labels: { alarm: dead-waiting, severity: warning }
+        annotations:
+          summary: Dead messages are still unsent. Run outbox status (docs/deploying/service.md#alerts).
+          sources: >-
+            {{ range printf "topk(10, max by (source) (outbox_sources_worst{cause='dead_waiting', namespace=%q, job=%q, app=%q}))"
+            $labels.namespace $labels.job $labels.app | query }}{{ .Labels.source }} {{ end }}
+
       - alert: OutboxHeldGroups
         expr: sum by (namespace, job, app) (max by (namespace, job, app, destination) (outbox_held_groups)) > 0
         labels: { alarm: held-groups, severity: warning }

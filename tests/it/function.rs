@@ -13,6 +13,7 @@ mod admin;
 mod auto_pause;
 mod connections;
 mod cost;
+mod dead_waiting;
 mod deadline;
 mod doctor;
 mod extra_relays;

@@ -183,7 +183,8 @@ impl RelayFunction {
             return Ok(report);
         }
         self.log_sources(&visits, &report);
-        let measured = relay_metrics(&report.sum, &self.destinations);
+        let n_dead_waiting = visits.totals.borrow().n_dead_waiting().unwrap_or_default();
+        let measured = relay_metrics(&report.sum, n_dead_waiting, &self.destinations);
         if let Err(failure) = result {
             // A failed run writes its counts too. Otherwise messages could die without an alarm.
             metrics.relay_failed(&measured);

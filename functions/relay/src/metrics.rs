@@ -9,7 +9,11 @@ use outbox_store::DueDestination;
 
 /// The metrics of a run. A configured destination with nothing due has the age 0. If the run could
 /// not query the backlog, all figures about it are left out.
-pub(crate) fn relay_metrics(full: &FullReport, destinations: &[String]) -> RelayMetrics {
+pub(crate) fn relay_metrics(
+    full: &FullReport,
+    dead_waiting: u64,
+    destinations: &[String],
+) -> RelayMetrics {
     let report = &full.counts;
     let is_known = report.oldest_due_seconds.is_some();
     let due = || report.destinations.iter();
@@ -34,6 +38,7 @@ pub(crate) fn relay_metrics(full: &FullReport, destinations: &[String]) -> Relay
         unpaused_seconds: is_known.then(|| oldest(unpaused())),
         paused_seconds: oldest(paused()),
         held_groups: is_known.then(|| due().map(|due| due.held_groups.unsigned_abs()).sum()),
+        dead_waiting,
         open_breakers: is_known.then(|| due().filter(|due| due.breaker.is_open()).count() as u64),
         unpaused_breakers: unpaused().filter(|due| due.breaker.is_open()).count() as u64,
         destinations: if is_known { ages.collect() } else { Vec::new() },

@@ -391,6 +391,8 @@ impl Host for Visits<'_> {
             skips_if_claim_pending: visit.cause == VisitCause::Wake
                 && self.may_skip_for_pending_claim(&visit.source),
             is_unscheduled: self.trigger != Trigger::Timer,
+            // The wake queue also brings the slices of a large sweep.
+            counts_dead: self.trigger == Trigger::Timer || visit.cause == VisitCause::Sweep,
             linger: if self.trigger == Trigger::Timer { policy.linger } else { Duration::ZERO },
             deadline: Some(self.deadline.checked_sub(reserve).unwrap_or(self.deadline)),
             stop,

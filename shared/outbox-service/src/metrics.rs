@@ -105,6 +105,14 @@ impl PrometheusMetrics {
         self.backlog().due = None;
     }
 
+    /// Unlike the backlog, it outlasts a failed run. Otherwise an outage would resolve its alert.
+    pub(crate) fn dead_waiting(&self, n_messages: Option<u64>) {
+        match n_messages {
+            Some(n) => _ = self.table.dead_waiting.get_or_create(NO_LABELS).set(gauge(n)),
+            None => self.table.dead_waiting.clear(),
+        }
+    }
+
     pub(crate) fn sources(&self, health: &Health) {
         let table = &self.table;
         // The lock keeps a scrape from seeing half of the list.

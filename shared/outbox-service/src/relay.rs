@@ -225,6 +225,7 @@ impl ServiceHost {
         let unvisited = self.driver.with(|it, now| it.health().unvisited(limit, now));
         let unvisited = totals.and_hidden(unvisited);
         metrics.sources(&totals.health(&listing, &unvisited));
+        metrics.dead_waiting(totals.n_dead_waiting());
         if totals.n_served > 0 && unvisited.len() < listing.outboxes.len() {
             metrics.progress(RunProgress::Scanned(&totals.of_sources().counts.destinations));
         } else {
@@ -292,6 +293,9 @@ impl ServiceHost {
             connect_within: None,
             skips_if_claim_pending: false,
             is_unscheduled: !outbox.is_single() && visit.cause != VisitCause::Sweep,
+            // Sweeps come every few seconds, and an idle source's visit must stay cheap.
+            counts_dead: outbox.is_single()
+                || !self.totals.borrow().has_counted_dead(&visit.source, RUN),
             linger: RUN,
             deadline: None,
             stop,
@@ -356,6 +360,9 @@ impl Host for ServiceHost {
             heartbeat.visited(&visit.source, evidence);
         }
         self.totals.borrow_mut().add(&visit.source, &visited);
+        if outbox.is_single() {
+            metrics.dead_waiting(self.totals.borrow().n_dead_waiting());
+        }
         visited.outcome
     }
 

@@ -11,7 +11,7 @@ use outbox_runtime::advice::Failure;
 use outbox_store::DueDestination;
 
 use crate::listing::{Listing, MOST_NAMED, UNNAMED};
-use crate::scheduler::{Name, VisitOutcome};
+use crate::scheduler::Name;
 use crate::visitor::{VisitReport, rows_hidden};
 
 /// Sources that are named for each cause. Each is a series of the service's metrics.
@@ -34,6 +34,8 @@ pub struct Totals {
     hidden: HashMap<Name, Instant>,
     /// How many messages died, and when the last did.
     dead: HashMap<Name, (u64, Instant)>,
+    /// How many dead messages wait, and when they were counted.
+    dead_waiting: HashMap<Name, (u64, Instant)>,
     n_logged: usize,
     /// Visits that succeeded.
     pub n_served: u64,
@@ -62,9 +64,12 @@ pub struct TroubledSource {
 }
 
 impl Totals {
-    pub fn add(&mut self, name: &Name, VisitReport { report, outcome, .. }: &VisitReport) {
-        let is_served = matches!(outcome, VisitOutcome::Done { .. } | VisitOutcome::More);
+    pub fn add(&mut self, name: &Name, visited: &VisitReport) {
+        let (report, is_served) = (&visited.report, visited.is_served());
         self.n_served += u64::from(is_served);
+        if let Some(n_waiting) = visited.n_dead_waiting {
+            self.dead_waiting.insert(name.clone(), (n_waiting, Instant::now()));
+        }
         if &**name == UNNAMED {
             return self.sum.clone_from(report);
         }
@@ -109,6 +114,17 @@ impl Totals {
         self.undrained.retain(|name| listing.outboxes.contains_key(&**name));
         self.hidden.retain(|name, _| listing.outboxes.contains_key(&**name));
         self.dead.retain(|_, (_, at)| at.elapsed() < DEAD_NAMED_FOR);
+        self.dead_waiting.retain(|name, _| listing.outboxes.contains_key(&**name));
+    }
+
+    /// The dead messages that wait, by each source's latest count. `None` before the first.
+    pub fn n_dead_waiting(&self) -> Option<u64> {
+        self.dead_waiting.values().map(|(n_waiting, _)| *n_waiting).reduce(|sum, n| sum + n)
+    }
+
+    /// Whether that source's dead messages were counted within this time.
+    pub fn has_counted_dead(&self, name: &Name, within: Duration) -> bool {
+        self.dead_waiting.get(name).is_some_and(|(_, at)| at.elapsed() < within)
     }
 
     /// The report of a single outbox's latest visit.
@@ -143,10 +159,13 @@ impl Totals {
         newest.sort_by_key(|(_, age)| **age);
         let newest = newest.into_iter().map(|(name, age)| (&**name, age.as_secs_f64()));
         let dead = self.dead.iter().map(|(name, (n_dead, _))| (&**name, *n_dead as f64));
+        let waiting = self.dead_waiting.iter().filter(|(_, (n_waiting, _))| *n_waiting > 0);
+        let waiting = waiting.map(|(name, (n_waiting, _))| (&**name, *n_waiting as f64));
         let worst = [
             first("unvisited", newest),
             first("invalid", listing.broken.keys().map(|name| (&**name, 1.0))),
             largest("dead_messages", dead),
+            largest("dead_waiting", waiting),
             self.worst("backlog_age", |due| long_wait(due).filter(|_| !due.paused)),
             self.worst("paused", |due| long_wait(due).filter(|_| due.paused)),
             self.worst("held_groups", |due| {
@@ -201,6 +220,7 @@ fn first<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scheduler::VisitOutcome;
 
     #[test]
     fn the_totals_report_drained_only_if_the_latest_visit_to_each_source_drained_it() {
@@ -213,6 +233,7 @@ mod tests {
                 outcome: VisitOutcome::DONE,
                 is_recorded: true,
                 is_read_only: false,
+                n_dead_waiting: None,
             };
             visited.report.counts.drained = drained;
             totals.add(&source.into(), &visited);

@@ -91,6 +91,8 @@ pub struct VisitOptions<'a> {
     /// False if a timer has caused the visit. It is true for a wake and for an extra relay, whose
     /// runs don't show that the timer works.
     pub is_unscheduled: bool,
+    /// Whether to count the dead messages that wait. A visit in which one dies always does.
+    pub counts_dead: bool,
     /// How long a single outbox is polled.
     pub linger: Duration,
     /// When everything must have ended.
@@ -109,6 +111,8 @@ pub struct VisitReport {
     pub is_recorded: bool,
     /// Whether it failed because the database is read-only.
     pub is_read_only: bool,
+    /// The dead messages that wait for an operator, if it has counted them.
+    pub n_dead_waiting: Option<u64>,
 }
 
 impl<P: Publish + Clone> Visitor<P> {
@@ -180,7 +184,7 @@ impl<P: Publish + Clone> Visitor<P> {
             ..VisitReport::without_work(failed(outbox, &error))
         });
 
-        if matches!(visited.outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
+        if visited.is_served() {
             let source = options.visit.source.to_string();
             match &visited.report.refused_targets[..] {
                 [] => self.refused.borrow_mut().remove(&source),
@@ -188,6 +192,15 @@ impl<P: Publish + Clone> Visitor<P> {
             };
             let planned = self.query(&options, Box::pin(plan(&store, &visited))).await;
             visited.outcome = planned.unwrap_or_else(|error| failed(outbox, &error));
+        }
+
+        let has_deaths = visited.report.counts.dead > visited.report.expired;
+        if visited.is_served() && (options.counts_dead || has_deaths) {
+            let counted = self.query(&options, Box::pin(store.count_dead_waiting())).await;
+            let log = |error: &outbox_store::Error| {
+                tracing::warn!(error.r#type = error.code(), "could not count the dead messages");
+            };
+            visited.n_dead_waiting = counted.inspect_err(log).ok();
         }
 
         store.finish_cancels(self.time_left(&options).min(TIME_TO_CANCEL)).await;
@@ -324,7 +337,7 @@ impl<P: Publish + Clone> Visitor<P> {
             tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");
             false
         });
-        VisitReport { report, outcome: VisitOutcome::DONE, is_recorded, is_read_only: false }
+        VisitReport { report, is_recorded, ..VisitReport::without_work(VisitOutcome::DONE) }
     }
 
     /// The engine of the outbox's last turn, unless its source has changed or leads to another
@@ -413,7 +426,13 @@ impl<'a> VisitOptions<'a> {
 
 impl VisitReport {
     fn without_work(outcome: VisitOutcome) -> Self {
-        Self { report: FullReport::default(), outcome, is_recorded: false, is_read_only: false }
+        Self {
+            report: FullReport::default(),
+            outcome,
+            is_recorded: false,
+            is_read_only: false,
+            n_dead_waiting: None,
+        }
     }
 
     fn from_run(
@@ -430,7 +449,11 @@ impl VisitReport {
             (None, None) => VisitOutcome::DONE,
         };
         let is_read_only = error.is_some_and(|error| error.store().is_read_only());
-        Self { report, outcome, is_recorded, is_read_only }
+        Self { report, outcome, is_recorded, is_read_only, n_dead_waiting: None }
+    }
+
+    pub(crate) fn is_served(&self) -> bool {
+        matches!(self.outcome, VisitOutcome::Done { .. } | VisitOutcome::More)
     }
 
     /// Whether any message was dispatched, retried or given up.

@@ -4,6 +4,7 @@
 pub(crate) mod bookmark;
 pub(crate) mod breaker;
 pub(crate) mod claim;
+pub(crate) mod dead_waiting;
 pub(crate) mod doorbell;
 pub(crate) mod doorbell_config;
 pub(crate) mod doorbell_state;

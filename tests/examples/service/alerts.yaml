@@ -165,6 +165,26 @@ tests:
         eval_time: 6m
         exp_samples: []
 
+  - name: waiting dead messages fire until they are gone, and count once for two replicas
+    interval: 1m
+    input_series:
+      - series: 'outbox_dead_waiting{job="outbox", instance="a"}'
+        values: 0 2x29 0
+      - series: 'outbox_dead_waiting{job="outbox", instance="b"}'
+        values: 0 2x29 0
+      - series: 'outbox_dead_waiting{job="other", instance="c"}'
+        values: 0x31
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="OutboxDeadWaiting", alertstate="firing"})
+        eval_time: 0m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="OutboxDeadWaiting", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{ labels: '{job="outbox"}', value: 1 }]
+      - expr: count by (job) (ALERTS{alertname="OutboxDeadWaiting", alertstate="firing"})
+        eval_time: 31m
+        exp_samples: []
+
   - name: a held group fires until it is released
     interval: 1m
     input_series:

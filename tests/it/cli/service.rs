@@ -13,6 +13,7 @@ use url::Url;
 
 use super::sentence;
 use crate::function::set_up;
+use crate::operations::redrive::{dead, expired};
 
 mod purge;
 mod reload;
@@ -127,6 +128,17 @@ async fn held_groups_open_breakers_and_expired_messages_show_while_the_relay_run
     service.reaches("outbox_dead_messages_total", 4).await;
     let age = service.value(r#"outbox_backlog_age_seconds{destination="ledger"}"#).await;
     assert!(age >= Some(7_200.0), "{age:?}");
+}
+
+#[tokio::test]
+async fn a_new_process_shows_the_dead_messages_that_wait() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let url = db.url_as("outbox_relay").await;
+    expired(&db, 4, "orders").await;
+    Service::start(set_up("outbox", &url, &endpoint)).await.reaches("outbox_dead_waiting", 0).await;
+    dead(&db, 2, "orders", "too_large").await;
+    dead(&db, 1, "not configured", "no_route").await;
+    Service::start(set_up("outbox", &url, &endpoint)).await.reaches("outbox_dead_waiting", 3).await;
 }
 
 #[tokio::test]

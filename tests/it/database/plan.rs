@@ -149,6 +149,7 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
         ("claimable", vec!["ARRAY['orders'], 100, 50".to_owned()]),
         ("unfinished", vec![String::new()]),
         ("unfinished_destinations", vec![String::new()]),
+        ("dead_waiting", vec!["1000, 100000, 4000".to_owned()]),
         ("slow_claim", vec!["120000".to_owned()]),
         ("not_sent", vec!["ARRAY['orders'], 10000, 1000".to_owned()]),
         ("next_wake", vec!["ARRAY['orders'], 0, 0".to_owned()]),

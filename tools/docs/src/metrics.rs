@@ -16,10 +16,10 @@ The [service](#service) has metrics for Prometheus, and the [functions](#functio
 
 const SERVICE_NOTES: &str = "\
 - Counters move as messages are sent, and start at 0 with each process. Add up the replicas with `sum`.
-- The backlog's age, held groups, breakers and unknown destinations describe the whole outbox, so combine replicas with `max`. They come
-  from the relay's last poll, and are absent before the first poll and after a failed run.
+- The backlog's age, held groups, waiting dead messages, breakers and unknown destinations describe the whole outbox, so combine replicas
+  with `max`. All but the dead messages come from the relay's last poll, and are absent before the first poll and after a failed run.
 - `destination` is a name from the relay's settings. All other names share the value `(unknown)`, so producers can't add series.
-- `outbox_sources_worst` has at most 70 series at a time. [Alarms](../many-outboxes/sources.md#alarms) lists its causes.";
+- `outbox_sources_worst` has at most 80 series at a time. [Alarms](../many-outboxes/sources.md#alarms) lists its causes.";
 
 const FUNCTIONS: &str = "## Functions
 
@@ -28,7 +28,7 @@ The namespace is `OUTBOX_METRICS_NAMESPACE`.";
 
 const NOTES: &str = "\
 - `service` is the function's name. Only the 50 destinations with the oldest messages get a `destination` metric; each is billed.
-- Use `Maximum` for seconds, held groups, open breakers and sources, and `Sum` for the rest.
+- Use `Maximum` for seconds, held groups, waiting dead messages, open breakers and sources, and `Sum` for the rest.
 - With a wake queue, counts and destination ages of 0 are left out.
 - A run that Lambda kills writes nothing, so base failure alarms on Lambda's `Errors`.";
 
@@ -37,7 +37,7 @@ const LEAN: &str = "### Lean metrics
 With `Metrics=lean`, a healthy stack pays for three metrics: `outbox.unpaused.age`, and `outbox.run.count` of the relay and the purge.
 The other alarms' metrics are written only above 0, and the relay's duration from 80% of its timeout. All alarms still work.
 
-Where data is missing, CloudWatch looks back a few more periods. So `dead-messages`, `held-groups` and
+Where data is missing, CloudWatch looks back a few more periods. So `dead-messages`, `dead-waiting`, `held-groups` and
 `relay-duration` can clear that much later, and `relay-duration` can count slow runs that are a few more minutes apart.";
 
 pub(crate) fn page() -> String {

@@ -75,6 +75,8 @@ pub struct RelayMetrics {
     pub paused_seconds: f64,
     /// Message groups that a dead message holds back; `None` if unknown.
     pub held_groups: Option<u64>,
+    /// Dead messages that wait for an operator; 0 if they were not counted.
+    pub dead_waiting: u64,
     /// Destinations whose breaker is open; `None` if unknown.
     pub open_breakers: Option<u64>,
     /// Destinations whose breaker is open and that are not paused.
@@ -183,6 +185,7 @@ impl MeasuredRun<'_> {
         let rare = [
             (&table::OVERTAKEN, Count(run.overtaken)),
             (&table::EXPIRED, Count(run.expired)),
+            (&table::DEAD_WAITING, Count(run.dead_waiting)),
             (&table::PAUSED_AGE, Seconds(run.paused_seconds)),
             (&table::UNPAUSED_BREAKERS, Count(run.unpaused_breakers)),
         ];

@@ -108,3 +108,47 @@ async fn the_gauge_shows_the_latest_purge_of_any_source_even_if_checking_them_is
     let last_purge = service.value("outbox_last_purge_timestamp_seconds").await.unwrap();
     assert!((ended_by - 60.0..=ended_by).contains(&last_purge), "{last_purge} for {ended_by}");
 }
+
+/// The other catalogue has a source of the same name, and one that the relay doesn't know.
+#[tokio::test]
+async fn with_sources_the_purge_deletes_only_in_those_that_the_relay_serves() {
+    let (db, other) = (tenants(&["acme"]).await, tenants(&["acme", "globex"]).await);
+    let endpoint = Endpoint::start();
+    for (db, tenant) in [(&db, "acme"), (&other, "acme"), (&other, "globex")] {
+        enqueue(db, tenant, 2).await;
+        db.run(&format!("UPDATE {tenant}.message SET dispatched_at = now() - interval '30 days'"))
+            .await;
+    }
+    let relay_url = db.url_as("outbox_relay").await;
+    for (purged, args, n_failed, n_purged) in
+        [(&other, &[][..], 1, 0), (&other, &["--source", "acme"], 1, 0), (&db, &[], 0, 2)]
+    {
+        let mut command = for_sources("outbox", &relay_url, &endpoint, None);
+        command.args(args).env("OUTBOX_PURGE_DATABASE_URL", purged.url_as("outbox_admin").await);
+        let service = Service::start(command).await;
+        service.reaches("outbox_purges_total", 1).await;
+        service.reaches("outbox_failed_purges_total", n_failed).await;
+        service.reaches("outbox_purged_messages_total", n_purged).await;
+    }
+    let n_rows =
+        "SELECT (SELECT count(*) FROM acme.message) + (SELECT count(*) FROM globex.message)";
+    assert_eq!(other.value::<i64>(n_rows).await, 4);
+}
+
+#[tokio::test]
+async fn the_dead_messages_of_idle_sources_are_added_up_and_leave_with_their_source() {
+    let (db, endpoint) = (tenants(&["acme", "globex", "fine"]).await, Endpoint::start());
+    for (tenant, n_dead) in [("acme", 2), ("globex", 3)] {
+        enqueue(&db, tenant, n_dead).await;
+        db.run(&format!("UPDATE {tenant}.message SET dead_at = now(), dead_reason = 'refused'"))
+            .await;
+    }
+    let mut command = for_sources("outbox", &db.url_as("outbox_relay").await, &endpoint, None);
+    command.env("OUTBOX_SWEEP_SECONDS", "1");
+    let service = Service::start(command).await;
+    service.reaches("outbox_dead_waiting", 5).await;
+    service.reaches(r#"outbox_sources_worst{source="globex",cause="dead_waiting"}"#, 3).await;
+    assert!(!service.metrics().await.contains(r#"source="fine""#));
+    db.run("DELETE FROM public.tenant WHERE name = 'globex'").await;
+    service.reaches("outbox_dead_waiting", 2).await;
+}

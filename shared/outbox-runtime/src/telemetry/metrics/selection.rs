@@ -7,8 +7,9 @@ use super::table::{self, Metric};
 use crate::settings::{Program, function_timeout, has_lean_metrics, wake_queue};
 
 /// Their alarms treat missing data as fine, so a 0 adds nothing.
-const SIGNS_OF_TROUBLE: [&Metric; 7] = [
+const SIGNS_OF_TROUBLE: [&Metric; 8] = [
     &table::DEAD,
+    &table::DEAD_WAITING,
     &table::HELD_GROUPS,
     &table::PAUSED_AGE,
     &table::UNPAUSED_BREAKERS,

@@ -128,6 +128,12 @@ pub(super) const PAUSED_AGE: Metric = seconds(
 pub(super) const HELD_GROUPS: Metric =
     count("outbox.held.groups", RELAY, "Message groups held by a dead message. Absent if unknown.");
 
+pub(super) const DEAD_WAITING: Metric = count(
+    "outbox.dead.waiting",
+    RELAY,
+    "Dead messages that wait for an operator, without expired and erased ones, up to 1,000 in each outbox. A woken run counts them only if one dies. Absent if there are none.",
+);
+
 pub(super) const OPEN_BREAKERS: Metric = count(
     "outbox.breaker.open",
     RELAY,
@@ -177,6 +183,7 @@ pub const ALL: &[&Metric] = &[
     &UNPAUSED_AGE,
     &PAUSED_AGE,
     &HELD_GROUPS,
+    &DEAD_WAITING,
     &OPEN_BREAKERS,
     &UNPAUSED_BREAKERS,
     &FAILED_WAKES,
