@@ -76,7 +76,7 @@ async fn enqueue(db: &Database, tenant: &str, payload: &str) {
 async fn the_documented_commands_take_a_tenant_from_creation_to_deletion() {
     let (tenants, bucket) = tokio::join!(Tenants::new(), Bucket::create());
     let (Tenants { old, new, queues, shell }, archive) = (&tenants, bucket.archive_url());
-    tenants.follow::<2>("Create").await;
+    tenants.follow::<1>("Create").await;
     enqueue(old, "acme", "archived").await;
     tenants.relay("acme").await;
     shell.follow(&format!("OUTBOX_ARCHIVE={archive} OUTBOX_RETENTION_HOURS=0 outbox purge")).await;
