@@ -84,12 +84,20 @@ Groups:
         PatternInWords: one to four ids that start with db-, cluster- or prx-, separated by commas without spaces
     RelayDatabaseUser:
       Type: String
-      Description: For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
-      Default: outbox_relay_login
+      Description: Required for iam. The relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
+      Default: ""
+      Terraform:
+        Validations:
+          - Condition: var.database_auth != "iam" || try(length(var.relay_database_user) > 0, false)
+            Message: With iam, set relay_database_user to a login that no other stack on the server has, such as shop_relay_login.
     AdminDatabaseUser:
       Type: String
-      Description: For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema.
-      Default: outbox_admin_login
+      Description: Required for iam. The purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema.
+      Default: ""
+      Terraform:
+        Validations:
+          - Condition: var.database_auth != "iam" || try(length(var.admin_database_user) > 0, false)
+            Message: With iam, set admin_database_user to a login that no other stack on the server has, such as shop_admin_login.
     RelaySecretArn:
       Type: String
       Description: For secret, the relay's secret. Its login needs outbox_relay, and USAGE on the schema.

@@ -168,12 +168,12 @@ Parameters:
     AllowedPattern: "^((db|cluster|prx)-[A-Za-z0-9]+(,(db|cluster|prx)-[A-Za-z0-9]+){0,3})?$"
   RelayDatabaseUser:
     Type: String
-    Description: For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
-    Default: outbox_relay_login
+    Description: Required for iam. The relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
+    Default: ""
   AdminDatabaseUser:
     Type: String
-    Description: For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema.
-    Default: outbox_admin_login
+    Description: Required for iam. The purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema.
+    Default: ""
   RelaySecretArn:
     Type: String
     Description: For secret, the relay's secret. Its login needs outbox_relay, and USAGE on the schema.
@@ -553,6 +553,12 @@ Rules:
     Assertions:
       - Assert: !Not [!Equals [!Ref DatabaseResourceId, ""]]
         AssertDescription: DatabaseAuth iam needs DatabaseResourceId.
+  IamNeedsTheLogins:
+    # With a default, two stacks on one server would share their logins, and could use each other's outboxes.
+    RuleCondition: !Equals [!Ref DatabaseAuth, iam]
+    Assertions:
+      - Assert: !And [!Not [!Equals [!Ref RelayDatabaseUser, ""]], !Not [!Equals [!Ref AdminDatabaseUser, ""]]]
+        AssertDescription: DatabaseAuth iam needs RelayDatabaseUser and AdminDatabaseUser. Choose logins that no other stack on the server has.
   SecretNeedsTheSecrets:
     RuleCondition: !Equals [!Ref DatabaseAuth, secret]
     Assertions:
@@ -902,7 +908,8 @@ Resources:
                 - HasTopics
                 - Sid: PublishToTopics
                   Effect: Allow
-                  Action: sns:Publish
+                  # doctor compares a topic's settings with its destination's.
+                  Action: [sns:GetTopicAttributes, sns:Publish]
                   Resource: !Ref TopicArns
                 - !Ref AWS::NoValue
               - !If
@@ -979,6 +986,17 @@ Resources:
                   Resource: !Sub
                     - "arn:${AWS::Partition}:s3:::${Place}/*"
                     - Place: !Join ["", !Split ["s3://", !Ref ClaimCheckLocation]]
+                - !Ref AWS::NoValue
+              # doctor checks that the bucket keeps large bodies long enough.
+              - !If
+                - HasClaimCheck
+                - Sid: ReadLifecycleRules
+                  Effect: Allow
+                  Action: s3:GetLifecycleConfiguration
+                  Resource: !Sub
+                    - "arn:${AWS::Partition}:s3:::${Bucket}"
+                    # The slashes give an empty location a third part too.
+                    - Bucket: !Select [2, !Split ["/", !Join ["", [!Ref ClaimCheckLocation, "//"]]]]
                 - !Ref AWS::NoValue
               - !If
                 - HasClaimCheckKey
@@ -1448,8 +1466,9 @@ Resources:
       ServiceToken: !GetAtt MigrationFunction.Arn
       ServiceTimeout: 1000
       AdminFunction: !Ref AdminFunction
-      # A template can't read the hash of a function's code. A test keeps this line current.
+      # A template can't read the hash of a function's code. A test keeps these two lines current.
       Code: release 0.13.0, schema 26
+      SchemaVersion: 26
       Settings:
         - !Ref DatabaseHost
         - !Ref DatabasePort
@@ -1497,7 +1516,7 @@ Resources:
           import json
           import time
           import urllib.request
-          from collections.abc import Callable
+          from collections.abc import Callable, Iterable, Iterator
           from typing import Any
 
           import boto3
@@ -1505,17 +1524,22 @@ Resources:
           from botocore.exceptions import ClientError, ConnectionError, ReadTimeoutError
 
           ANSWER_SECONDS = 60
+          PAUSE_SECONDS = 5
           OUT_OF_TIME = "it ran out of time. Finished steps are kept, and the running one continues in the database. Deploy again"
+
+
+          class OtherRelease(Exception):
+              """The admin function still runs its previous code."""
 
 
           def handler(event: dict[str, Any], context: Any) -> None:
               try:
-                  # A new role's permissions can take some seconds to work.
-                  retry(lambda: run(event, context), ClientError, ConnectionError)
+                  # CloudFormation doesn't always wait until a function is updated, or a new role's permissions work.
+                  retry(lambda: run(event, context), until_deadline(context), ClientError, ConnectionError, OtherRelease)
                   status, reason = "SUCCESS", "Done"
               except Exception as error:
                   status, reason = "FAILED", f"The outbox's migration failed: {error}"
-              retry(lambda: answer(event, status, reason), OSError)
+              retry(lambda: answer(event, status, reason), (1, 3, 6, 12), OSError)
 
 
           def run(event: dict[str, Any], context: Any) -> None:
@@ -1525,12 +1549,13 @@ Resources:
               cloudformation = boto3.client("cloudformation", config=Config(connect_timeout=5, read_timeout=10))
               stack = cloudformation.describe_stacks(StackName=event["StackId"])["Stacks"][0]
               if not stack["StackStatus"].endswith("ROLLBACK_IN_PROGRESS"):
-                  migrate(event["ResourceProperties"]["AdminFunction"], context)
+                  properties = event["ResourceProperties"]
+                  migrate(properties["AdminFunction"], int(properties["SchemaVersion"]), context)
 
 
-          def migrate(function: str, context: Any) -> None:
-              request = json.dumps({"command": "migrate", "deploy": True})
-              while (seconds := context.get_remaining_time_in_millis() / 1000 - ANSWER_SECONDS) > 0:
+          def migrate(function: str, version: int, context: Any) -> None:
+              request = json.dumps({"command": "migrate", "deploy": True, "schema_version": version})
+              while (seconds := seconds_left(context)) > 0:
                   config = Config(connect_timeout=5, read_timeout=seconds, tcp_keepalive=True, retries={"total_max_attempts": 1})
                   try:
                       response = boto3.client("lambda", config=config).invoke(FunctionName=function, Payload=request)
@@ -1539,6 +1564,9 @@ Resources:
                   reply = json.load(response["Payload"])
                   if reply.get("ready") is True:
                       return
+                  # Release 0.12.0 can't read the request.
+                  if reply.get("errorType") == "other_release" or reply.get("errorMessage", "").startswith("not a command"):
+                      raise OtherRelease(f"{function} doesn't have the code for schema {version}. Deploy the zips of the template's release")
                   if reply.get("errorType") != "out_of_time":
                       raise RuntimeError(reply.get("errorMessage", f"{function} did not report that the outbox is ready"))
               raise RuntimeError(OUT_OF_TIME)
@@ -1556,8 +1584,18 @@ Resources:
               urllib.request.urlopen(request, timeout=5).close()
 
 
-          def retry(work: Callable[[], None], *errors: type[Exception]) -> None:
-              for seconds in (1, 3, 6, 12):
+          def seconds_left(context: Any) -> float:
+              return context.get_remaining_time_in_millis() / 1000 - ANSWER_SECONDS
+
+
+          def until_deadline(context: Any) -> Iterator[int]:
+              """Leaves time for a last try, whose error names the cause."""
+              while seconds_left(context) > 6 * PAUSE_SECONDS:
+                  yield PAUSE_SECONDS
+
+
+          def retry(work: Callable[[], None], pauses: Iterable[int], *errors: type[Exception]) -> None:
+              for seconds in pauses:
                   try:
                       return work()
                   except errors:
@@ -1821,6 +1859,25 @@ Resources:
       Period: 300
       EvaluationPeriods: 1
       Threshold: !Ref DeadMessagesLimit
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+      OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
+
+  # DeadMessagesAlarm clears five minutes after the last death. This one stays until the messages are redriven or discarded.
+  DeadWaitingAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ["${Prefix}-dead-waiting", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
+      AlarmDescription: Dead messages are still unsent. Run outbox status (docs/operations.md#dead-waiting).
+      Namespace: !Ref MetricsNamespace
+      MetricName: outbox.dead.waiting
+      Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
+      Statistic: Maximum
+      # A period must span the timer's interval, or the alarm would clear between runs.
+      Period: !If [AlarmsHourly, 3600, !If [ReliesOnWakes, !Ref AlarmPeriodSeconds, 300]]
+      EvaluationPeriods: 1
+      Threshold: 0
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
@@ -2102,6 +2159,7 @@ Resources:
               "${BacklogAgeAlarm.Arn}",
               "${RelayNotRunningAlarm.Arn}",
               "${DeadMessagesAlarm.Arn}",
+              "${DeadWaitingAlarm.Arn}",
               "${HeldGroupsAlarm.Arn}",
               "${BreakerOpenAlarm.Arn}",
               "${LongPauseAlarm.Arn}",
@@ -2149,8 +2207,9 @@ Resources:
             ]
           } },
           { "type": "metric", "x": 16, "y": 8, "width": 8, "height": 6, "properties": {
-            "title": "Held groups and open breakers", "region": "${AWS::Region}", "view": "timeSeries", "period": 60, "yAxis": {"left": {"min": 0}},
+            "title": "Dead messages, held groups and open breakers", "region": "${AWS::Region}", "view": "timeSeries", "period": 60, "yAxis": {"left": {"min": 0}},
             "metrics": [
+              ["${MetricsNamespace}", "outbox.dead.waiting", "service", "${RelayFunction}", {"stat": "Maximum", "label": "dead messages that wait"}],
               ["${MetricsNamespace}", "outbox.held.groups", "service", "${RelayFunction}", {"stat": "Maximum", "label": "groups held by a dead message"}],
               ["${MetricsNamespace}", "outbox.breaker.open", "service", "${RelayFunction}", {"stat": "Maximum", "label": "destinations with an open breaker"}],
               ["${MetricsNamespace}", "outbox.unpaused.breakers", "service", "${RelayFunction}", {"stat": "Maximum", "label": "of those, not paused"}]

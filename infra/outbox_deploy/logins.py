@@ -15,10 +15,8 @@ MAX_STEM = 50
 
 def name_after_stack(plan: Plan) -> None:
     """Two stacks with the same logins could use each other's outboxes. An existing stack keeps its names."""
-    for role in () if plan.stack.is_live else ("Relay", "Admin"):
-        login = f"{stem(plan.stack.name)}_{role.lower()}_login"
-        if login != plan.defaults[f"{role}DatabaseUser"]:
-            plan.fill(f"{role}DatabaseUser", login)
+    for role in ("Relay", "Admin") if plan["DatabaseAuth"] == "iam" or not plan.stack.is_live else ():
+        plan.fill(f"{role}DatabaseUser", f"{stem(plan.stack.name)}_{role.lower()}_login")
 
 
 def stem(stack: str) -> str:

@@ -18,6 +18,7 @@ locals {
     aws_cloudwatch_metric_alarm.backlog_age.arn,
     aws_cloudwatch_metric_alarm.relay_not_running.arn,
     aws_cloudwatch_metric_alarm.dead_messages.arn,
+    aws_cloudwatch_metric_alarm.dead_waiting.arn,
     aws_cloudwatch_metric_alarm.held_groups.arn,
     aws_cloudwatch_metric_alarm.breaker_open.arn,
     aws_cloudwatch_metric_alarm.long_pause.arn,
@@ -94,6 +95,24 @@ resource "aws_cloudwatch_metric_alarm" "dead_messages" {
   period              = 300
   evaluation_periods  = 1
   threshold           = var.dead_messages_limit
+  comparison_operator = "GreaterThanThreshold"
+  treat_missing_data  = "notBreaching"
+  alarm_actions       = local.alarm_actions
+  ok_actions          = local.alarm_actions
+  tags                = var.tags
+}
+
+# The period spans the timer's gap, or the alarm would clear between runs.
+resource "aws_cloudwatch_metric_alarm" "dead_waiting" {
+  alarm_name          = "${var.name_prefix}-dead-waiting"
+  alarm_description   = "Dead messages are still unsent. Run outbox status (docs/operations.md#dead-waiting)."
+  namespace           = var.metrics_namespace
+  metric_name         = "outbox.dead.waiting"
+  dimensions          = { service = module.relay.name }
+  statistic           = "Maximum"
+  period              = local.relies_on_wakes ? local.alarm_period_seconds : 300
+  evaluation_periods  = 1
+  threshold           = 0
   comparison_operator = "GreaterThanThreshold"
   treat_missing_data  = "notBreaching"
   alarm_actions       = local.alarm_actions

@@ -11,7 +11,7 @@ resource "aws_lambda_invocation" "migration" {
   count = var.migrate_in_deploy ? 1 : 0
 
   function_name   = module.admin.name
-  input           = jsonencode({ command = "migrate", deploy = true })
+  input           = jsonencode({ command = "migrate", deploy = true, schema_version = 26 })
   lifecycle_scope = "CREATE_ONLY"
 
   triggers = {

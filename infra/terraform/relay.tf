@@ -63,8 +63,9 @@ module "relay" {
       Resource = setunion(local.target_arns.sqs, var.queue_arns)
     },
     {
+      # doctor compares a topic's settings with its destination's.
       Sid      = "PublishToTopics"
-      Action   = "sns:Publish"
+      Action   = ["sns:GetTopicAttributes", "sns:Publish"]
       Resource = setunion(local.target_arns.sns, var.topic_arns)
     },
     {
@@ -95,6 +96,12 @@ module "relay" {
       Sid      = "StoreLargeBodies"
       Action   = "s3:PutObject"
       Resource = var.claim_check_location == null ? [] : ["arn:${local.partition}:s3:::${trimprefix(var.claim_check_location, "s3://")}/*"]
+    },
+    {
+      # doctor checks that the bucket keeps large bodies long enough.
+      Sid      = "ReadLifecycleRules"
+      Action   = "s3:GetLifecycleConfiguration"
+      Resource = var.claim_check_location == null ? [] : ["arn:${local.partition}:s3:::${split("/", var.claim_check_location)[2]}"]
     },
     {
       Sid       = "EncryptLargeBodies"

@@ -151,17 +151,25 @@ variable "database_resource_id" {
 }
 
 variable "relay_database_user" {
-  description = "For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema."
+  description = "Required for iam. The relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema."
   type        = string
-  default     = "outbox_relay_login"
-  nullable    = false
+  default     = null
+
+  validation {
+    condition     = var.database_auth != "iam" || try(length(var.relay_database_user) > 0, false)
+    error_message = "With iam, set relay_database_user to a login that no other stack on the server has, such as shop_relay_login."
+  }
 }
 
 variable "admin_database_user" {
-  description = "For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema."
+  description = "Required for iam. The purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema."
   type        = string
-  default     = "outbox_admin_login"
-  nullable    = false
+  default     = null
+
+  validation {
+    condition     = var.database_auth != "iam" || try(length(var.admin_database_user) > 0, false)
+    error_message = "With iam, set admin_database_user to a login that no other stack on the server has, such as shop_admin_login."
+  }
 }
 
 variable "relay_secret_arn" {

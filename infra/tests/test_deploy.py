@@ -51,11 +51,12 @@ class Deploy(unittest.TestCase):
         (self.folder / "sam").write_text(SAM)
         (self.folder / "sam").chmod(0o755)
 
-    def test_the_first_run_creates_a_config_with_eight_parameters_to_fill_in(self) -> None:
+    def test_the_first_run_creates_a_config_with_ten_parameters_to_fill_in(self) -> None:
         self.assert_refused("created")
-        self.assertEqual(len(tomllib.loads(self.config.read_text())["default"]["deploy"]["parameters"]["parameter_overrides"]), 8)
+        self.assertEqual(len(tomllib.loads(self.config.read_text())["default"]["deploy"]["parameters"]["parameter_overrides"]), 10)
         self.assert_refused(
-            "region, SubnetIds, SecurityGroupIds, DatabaseHost, DatabaseName, DatabaseResourceId, Destinations, AlarmTopicArn"
+            "region, SubnetIds, SecurityGroupIds, DatabaseHost, DatabaseName, DatabaseResourceId, RelayDatabaseUser, AdminDatabaseUser, "
+            "Destinations, AlarmTopicArn"
         )
 
     def test_a_yaml_config_is_not_hidden_by_a_new_file(self) -> None:

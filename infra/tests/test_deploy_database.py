@@ -450,6 +450,16 @@ class Saving(Case):
         parameters = {one["ParameterKey"]: one["ParameterValue"] for one in self.aws.stacks["shop"]["Parameters"]}
         self.assertEqual((parameters["RelayDatabaseUser"], parameters["AdminDatabaseUser"]), ("outbox_relay_login", "operator"))
 
+    def test_a_stack_without_names_for_its_logins_gets_its_own(self) -> None:
+        self.deploys(f"{AGREED} --stack-name shop")
+        self.config.unlink()
+        for parameter in self.aws.stacks["shop"]["Parameters"]:
+            if parameter["ParameterKey"] in ("RelayDatabaseUser", "AdminDatabaseUser"):
+                parameter["ParameterValue"] = ""
+        self.deploys(f"{AGREED} --stack-name shop")
+        parameters = {one["ParameterKey"]: one["ParameterValue"] for one in self.aws.stacks["shop"]["Parameters"]}
+        self.assertEqual((parameters["RelayDatabaseUser"], parameters["AdminDatabaseUser"]), ("shop_relay_login", "shop_admin_login"))
+
     def test_a_second_database_needs_its_own_stack_and_environment(self) -> None:
         self.aws.add_instance("other-db", "db-OTHER")
         self.deploys()

@@ -42,6 +42,8 @@ def parameters():
         "DatabaseName": "shop",
         "AlarmTopicArn": "none",
         "DatabaseResourceId": "db-ABCDEFGHIJKLMNOP",
+        "RelayDatabaseUser": "outbox_relay_login",
+        "AdminDatabaseUser": "outbox_admin_login",
         "Destinations": '{"events": "arn:aws:sns:us-east-1:000000000000:events"}',
         "QueueArns": "arn:aws:sqs:us-east-1:000000000000:orders",
         "TopicArns": "arn:aws:sns:us-east-1:000000000000:events",

@@ -20,6 +20,8 @@ PARAMETERS = {
     "DatabaseName": "shop",
     "AlarmTopicArn": "none",
     "DatabaseResourceId": "db-ABC",
+    "RelayDatabaseUser": "outbox_relay_login",
+    "AdminDatabaseUser": "outbox_admin_login",
     "Destinations": f'{{"orders": "{QUEUE}"}}',
     "QueueArns": QUEUE,
     "ScheduleState": "DISABLED",

@@ -69,6 +69,8 @@ def fill_in_config(shop: Shop, release: ReleaseFolder) -> None:
     """Starts from the release's own example."""
     text = (release.path / "samconfig.example.toml").read_text()
     group = shop.ec2.create_security_group(VpcId=shop.vpc, GroupName="functions", Description="functions")["GroupId"]
+    for role in ("Relay", "Admin"):
+        text = text.replace(f'{role}DatabaseUser = "CHANGE-ME"', f'{role}DatabaseUser = "outbox_{role.lower()}_login"')
     for value in (REGION, *shop.subnets, group, HOST, NAME, RESOURCE_ID, shop.queue_arn):
         text = text.replace("CHANGE-ME", value, 1)
     for name, value in [("MigrationSecretArn", shop.master_secret), ("AlarmTopicArn", alarm_topic(shop.emulator, "shop"))]:

@@ -15,10 +15,15 @@ from samtranslator.yaml_helper import yaml_parse
 RESOURCES = yaml_parse((Path(__file__).parents[2] / "infra/template.yaml").read_text(encoding="utf-8"))["Resources"]
 FUNCTION = RESOURCES["MigrationFunction"]["Properties"]
 IDS = {"StackId": "arn:aws:cloudformation:eu-west-1:123456789012:stack/outbox/1", "RequestId": "2", "LogicalResourceId": "Migration"}
+# CloudFormation passes numbers as text.
+PROPERTIES = {"AdminFunction": "outbox-admin", "SchemaVersion": "27"}
 
 READY = {"ready": True, "outboxes": 1, "changed": 1}
 UNFINISHED = {"errorType": "out_of_time", "errorMessage": "migrate reached the function's time limit"}
 DENIED = {"Message": "not authorized to perform: lambda:InvokeFunction"}
+PENDING = {"message": "The function is currently in the following state: Pending"}
+OLD_CODE = {"errorType": "usage", "errorMessage": "not a command: unknown field `deploy`"}
+OTHER_CODE = {"errorType": "other_release", "errorMessage": "the deploy expects schema version 27"}
 SILENCE = {"sent": "never"}
 
 
@@ -57,6 +62,8 @@ class Request(BaseHTTPRequestHandler):
             self.rfile.read()  # Until the caller hangs up.
         elif reply is DENIED:
             self.reply(403, json.dumps(reply), ("X-Amzn-ErrorType", "AccessDeniedException"))
+        elif reply is PENDING:
+            self.reply(409, json.dumps(reply), ("X-Amzn-ErrorType", "ResourceConflictException"))
         elif "errorType" in reply:
             self.reply(200, json.dumps(reply), ("X-Amz-Function-Error", "Unhandled"))
         else:
@@ -99,23 +106,27 @@ class Handler(unittest.TestCase):
             "AWS_EC2_METADATA_DISABLED": "true",
         }
         self.enterContext(mock.patch.dict(os.environ, environment, clear=True))
-        self.enterContext(mock.patch("time.sleep"))
+        self.sleep = self.enterContext(mock.patch("time.sleep"))
 
-    def deploy(self, kind: str, *replies: dict[str, Any], seconds: float = 900) -> str:
-        """Returns the answer's status and reason. The handler must ask for exactly these replies. Each takes 100 seconds."""
+    def deploy(self, kind: str, *replies: dict[str, Any], seconds: float = 900, each: float = 100) -> str:
+        """Returns the answer's status and reason. The handler must ask for exactly these replies. Each takes `each` seconds."""
+        self.sleep.reset_mock()
         self.aws.replies, self.aws.invocations, self.aws.answers = list(replies), [], []
         module: dict[str, Any] = {}
         exec(FUNCTION["Code"]["ZipFile"], module)
-        event = {**IDS, "RequestType": kind, "ResponseURL": self.aws.url, "ResourceProperties": {"AdminFunction": "outbox-admin"}}
-        context = SimpleNamespace(get_remaining_time_in_millis=lambda: (seconds - 100 * len(self.aws.invocations)) * 1000)
+        event = {**IDS, "RequestType": kind, "ResponseURL": self.aws.url, "ResourceProperties": PROPERTIES}
+        context = SimpleNamespace(get_remaining_time_in_millis=lambda: (seconds - self.slept() - each * len(self.aws.invocations)) * 1000)
         module[FUNCTION["Handler"].removeprefix("index.")](event, context)
 
-        self.assertEqual(self.aws.invocations, [("outbox-admin", {"command": "migrate", "deploy": True})] * len(replies))
+        self.assertEqual(self.aws.invocations, [("outbox-admin", {"command": "migrate", "deploy": True, "schema_version": 27})] * len(replies))
         [body] = self.aws.answers
         self.assertLessEqual(len(body), 4096)
         answer = json.loads(body)
         self.assertEqual(answer, {**IDS, "PhysicalResourceId": "migration", "Status": mock.ANY, "Reason": mock.ANY})
         return f"{answer['Status']}: {answer['Reason']}"
+
+    def slept(self) -> float:
+        return sum(call.args[0] for call in self.sleep.call_args_list)
 
     def test_a_create_and_an_update_migrate_once(self) -> None:
         for kind in ("Create", "Update"):
@@ -132,7 +143,7 @@ class Handler(unittest.TestCase):
 
     def test_nothing_is_migrated_if_a_rollback_cannot_be_ruled_out(self) -> None:
         self.aws.stack_status = None
-        self.assertRegex(self.deploy("Update"), "^FAILED.*AccessDenied.*DescribeStacks")
+        self.assertRegex(self.deploy("Update", seconds=120), "^FAILED.*AccessDenied.*DescribeStacks")
 
     def test_a_failed_migration_fails_the_deploy_with_its_cause(self) -> None:
         failure = {"errorType": "not_ready", "errorMessage": "the login shop does not exist"}
@@ -155,7 +166,16 @@ class Handler(unittest.TestCase):
 
     def test_a_new_permission_is_awaited_and_a_missing_one_is_named(self) -> None:
         self.assertRegex(self.deploy("Create", DENIED, READY), "^SUCCESS")
-        self.assertRegex(self.deploy("Create", *[DENIED] * 5), "^FAILED.*lambda:InvokeFunction")
+        self.assertRegex(self.deploy("Create", *[DENIED] * 5, seconds=110, each=0), "^FAILED.*lambda:InvokeFunction")
+
+    def test_a_function_that_is_pending_for_minutes_is_awaited(self) -> None:
+        self.assertRegex(self.deploy("Create", *[PENDING] * 30, READY, each=0), "^SUCCESS")
+        self.assertEqual(self.slept(), 150)
+
+    def test_the_previous_code_is_awaited_until_the_deadline_and_then_named(self) -> None:
+        for previous in (OLD_CODE, OTHER_CODE):
+            self.assertRegex(self.deploy("Update", previous, previous, READY), "^SUCCESS")
+            self.assertRegex(self.deploy("Update", *[previous] * 5, seconds=110, each=0), "^FAILED.*outbox-admin .* schema 27")
 
     def test_a_lost_answer_is_sent_again(self) -> None:
         self.aws.n_lost_answers = 2

@@ -5,11 +5,25 @@
 
 use outbox_ops::{Failure, MigrateReport, Migrated, Reply};
 use outbox_runtime::logs;
+use outbox_store::SCHEMA_VERSION;
 use serde_json::json;
 
 use crate::log;
 use crate::migrate::{MigrationJob, Mode};
 use crate::sources::AdminSources;
+
+/// While Lambda updates this function, its previous code may still answer. That code must not report
+/// an outbox as ready for the new relay. The template's resource repeats the request after this error.
+pub(crate) fn require_version(expected: Option<i64>) -> Result<(), Failure> {
+    let Some(expected) = expected.filter(|it| *it != i64::from(SCHEMA_VERSION)) else {
+        return Ok(());
+    };
+    let message = format!(
+        "the deploy expects schema version {expected}, but the admin function's code has version \
+         {SCHEMA_VERSION}. Deploy the zips and the template of one release"
+    );
+    Err(Failure::new("other_release", message)).inspect_err(log::failed)
+}
 
 /// Only a function can read a file in a layer. Failing here keeps the working relay.
 pub(crate) fn require_destinations(error: Option<&str>) -> Result<(), Failure> {

@@ -104,7 +104,8 @@ impl AdminHandler {
 
     async fn answer(&self, event: LambdaEvent<Event>) -> Result<Reply, Failure> {
         let run = self.metrics.start();
-        let Event { request, operator, source, is_via, is_deploy, .. } = event.payload;
+        let Event { request, operator, source, is_via, is_deploy, schema_version, .. } =
+            event.payload;
         let request = request.map_err(|error| self.failure(&error, None))?;
 
         // Lambda sets this to the ARN that IAM has authorized.
@@ -125,6 +126,7 @@ impl AdminHandler {
         };
 
         if is_deploy {
+            deploy::require_version(schema_version)?;
             deploy::require_destinations(self.destinations_error.as_deref())?;
         }
 

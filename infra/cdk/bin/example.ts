@@ -16,6 +16,8 @@ new OutboxRelay(stack, 'Outbox', {
   databaseHost: 'shop.cluster-abc.eu-west-1.rds.amazonaws.com',
   databaseName: 'shop',
   databaseResourceId: 'cluster-ABCDEFGHIJ',
+  relayDatabaseUser: 'shop_relay_login',
+  adminDatabaseUser: 'shop_admin_login',
   destinations: { orders, events: { target: events, maxBytes: 200_000 } },
   linger: true,
   memorySize: 128,

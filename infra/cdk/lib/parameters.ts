@@ -55,6 +55,8 @@ const EXAMPLES: Record<string, string> = {
   databaseHost: 'shop.cluster-abc.eu-west-1.rds.amazonaws.com',
   databaseName: 'shop',
   databaseResourceId: 'cluster-ABCDEFGHIJ',
+  relayDatabaseUser: 'shop_relay_login',
+  adminDatabaseUser: 'shop_admin_login',
   relaySecretArn: `arn:aws:secretsmanager:${ACCOUNT}:secret:relay-AbCdEf`,
   adminSecretArn: `arn:aws:secretsmanager:${ACCOUNT}:secret:admin-AbCdEf`,
   migrationSecretArn: `arn:aws:secretsmanager:${ACCOUNT}:secret:owner-AbCdEf`,

@@ -53,14 +53,13 @@ export interface OutboxRelayProps {
    */
   readonly databaseResourceId?: string;
   /**
-   * For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
-   * @default outbox_relay_login
+   * Required for iam. The relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on
+   * the schema.
    */
   readonly relayDatabaseUser?: string;
   /**
-   * For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the
-   * schema.
-   * @default outbox_admin_login
+   * Required for iam. The purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and
+   * USAGE on the schema.
    */
   readonly adminDatabaseUser?: string;
   /** For secret, the relay's secret. Its login needs outbox_relay, and USAGE on the schema. */

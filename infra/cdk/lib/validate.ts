@@ -109,7 +109,9 @@ function checkDestinations({ destinations = {}, destinationsFile }: OutboxRelayP
 
 function checkAuth(props: OutboxRelayProps): void {
   const iam = (props.databaseAuth ?? PARAMETERS.DatabaseAuth?.Default) === 'iam';
-  const needed = iam ? (['databaseResourceId'] as const) : (['relaySecretArn', 'adminSecretArn'] as const);
+  const needed = iam
+    ? (['databaseResourceId', 'relayDatabaseUser', 'adminDatabaseUser'] as const)
+    : (['relaySecretArn', 'adminSecretArn'] as const);
   for (const prop of needed) {
     if (!props[prop]) {
       const needs = `what databaseAuth ${iam ? 'iam' : 'secret'} needs`;

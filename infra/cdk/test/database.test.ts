@@ -8,7 +8,7 @@ import { SecurityGroup, SubnetType, Vpc } from 'aws-cdk-lib/aws-ec2';
 import { Key } from 'aws-cdk-lib/aws-kms';
 import * as rds from 'aws-cdk-lib/aws-rds';
 import { OutboxRelay, type OutboxRelayDatabaseProps } from '../lib';
-import { keep, LEAST } from './support/cases';
+import { keep, LEAST, LOGINS } from './support/cases';
 import { Resolver, type Template, type Value } from './support/resolve';
 
 type Database = OutboxRelayDatabaseProps['database'];
@@ -32,7 +32,8 @@ function cluster(iamAuthentication?: boolean): rds.DatabaseCluster {
 
 /** Synthesizes a relay for the database. That fails if resources or stacks depend on each other in a circle. */
 function deployed(database: Database, props: Partial<OutboxRelayDatabaseProps> = {}, stack = Stack.of(database)) {
-  new OutboxRelay(stack, 'Outbox', { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', alarmTopicArn: 'none', database, ...props });
+  const least = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', ...LOGINS, alarmTopicArn: 'none' };
+  new OutboxRelay(stack, 'Outbox', { ...least, database, ...props });
   const template = Assertions.fromStack(stack).toJSON() as Template;
   const resources = Object.fromEntries(Object.entries(template.Resources).map(([id, resource]) => [withoutHash(id), resource]));
   const of = (id: string) => new Resolver(template, {}, withoutHash).resolve(resources[`Outbox${id}`].Properties) as Record<string, Value>;
@@ -52,7 +53,7 @@ test('an instance gives its address, id, subnets, secret and key, and admits the
   assert.equal(settings().OUTBOX_DATABASE_HOST, '<Db.Endpoint.Address>');
   assert.equal(settings().OUTBOX_DATABASE_PORT, '<Db.Endpoint.Port>');
   assert.equal(settings().OUTBOX_MIGRATION_SECRET_ARN, '<DbSecretAttachment.Ref>');
-  assert.match(JSON.stringify(of('AdminRole')), /dbuser:<Db.DbiResourceId>\/outbox_admin_login.*<Key.Arn>/);
+  assert.match(JSON.stringify(of('AdminRole')), /dbuser:<Db.DbiResourceId>\/shop_admin_login.*<Key.Arn>/);
   assert.match(JSON.stringify(of('RelayFunction').VpcConfig), /\["<VpcPrivateSubnet1Subnet.Ref>","<VpcPrivateSubnet2Subnet.Ref>"\]/);
   assert.match(JSON.stringify(of('SecurityGroup')), /"ToPort":"<Db.Endpoint.Port>"/);
   assert.deepEqual(of('DatabaseIngress'), {

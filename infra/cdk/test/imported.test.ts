@@ -13,12 +13,12 @@ import { Topic } from 'aws-cdk-lib/aws-sns';
 import { Queue } from 'aws-cdk-lib/aws-sqs';
 import { StringParameter } from 'aws-cdk-lib/aws-ssm';
 import { OutboxRelay } from '../lib';
-import { LEAST, MIGRATING } from './support/cases';
+import { LEAST, LOGINS, MIGRATING } from './support/cases';
 import { Resolver, type Template, type Value } from './support/resolve';
 
 const ACCOUNT = 'eu-west-1:123456789012';
 const SECRETS = `arn:aws:secretsmanager:${ACCOUNT}:secret`;
-const BASE = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', alarmTopicArn: 'none' };
+const BASE = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', ...LOGINS, alarmTopicArn: 'none' };
 
 // The CDK's own validation of templates is slow, and warns of the placeholders of its own look-ups.
 process.env.CDK_VALIDATION = 'false';

@@ -31,6 +31,8 @@ const REFUSED: [prop: string, value: unknown, named?: string][] = [
   ['databaseResourceId', 'db-A,db-B,db-C,db-D,db-E'],
   ['databaseResourceId', `db-${Aws.ACCOUNT_ID},db-B,db-C,db-D,db-E`],
   ['databaseResourceId', undefined],
+  ['relayDatabaseUser', undefined],
+  ['adminDatabaseUser', ''],
   ['subnetIds', []],
   ['securityGroupIds', []],
   ['destinations', {}],

@@ -15,6 +15,8 @@ const printed = execFileSync(process.env.SAM_PYTHON as string, [`${PACKAGE}/test
 const replacing = JSON.parse(printed.toString()) as Record<string, string[]>;
 const released = JSON.parse(git('show', `${lastRelease()}:infra/cdk/template.json`).toString()) as Template;
 
+const FORMER_LOGINS = { RelayDatabaseUser: 'outbox_relay_login', AdminDatabaseUser: 'outbox_admin_login' };
+
 test('an update of a stack of the last release replaces or deletes nothing', () => {
   assert.ok(replacing['AWS::SQS::Queue']?.includes('QueueName'));
   for (const [name, props] of Object.entries(CASES)) {
@@ -30,9 +32,26 @@ test('an update of a stack of the last release replaces or deletes nothing', () 
 
 // SAM keeps the value of each parameter that a deploy doesn't name. A new default therefore never reaches an older stack.
 test('no default has changed since the last release', () => {
-  const now = defaults(today);
+  // These two have lost their defaults, and the next test covers them.
+  const now: Record<string, string> = { ...defaults(today), ...FORMER_LOGINS };
   for (const [name, before] of Object.entries(defaults(released))) {
     assert.equal(now[name], before, `an upgraded stack keeps ${name}=${before}: make the template handle both values`);
+  }
+});
+
+test('a stack keeps the former default logins, and a new one with iam must name its own', () => {
+  const broken = (given: Record<string, string>) =>
+    new Resolver(translate([]).template, { ...parameters(LEAST as never), ...given }).brokenRules().length;
+  const { RelayDatabaseUser, AdminDatabaseUser } = defaults(today);
+  assert.deepEqual([broken(FORMER_LOGINS), broken({ RelayDatabaseUser }), broken({ AdminDatabaseUser })], [0, 1, 1]);
+});
+
+test("a rollback to the last release's template replaces nothing", () => {
+  for (const [name, props] of Object.entries(CASES)) {
+    const kept = { ...defaults(today), ...parameters(props as never) };
+    const after = identities(released, kept);
+    const before = identities(today, kept);
+    for (const id of Object.keys(after)) assert.deepEqual(after[id], before[id], `${id} of "${name}"`);
   }
 });
 

@@ -24,6 +24,9 @@ variables {
   alarm_topic_arn = "none"
   destinations    = { orders = { target = "arn:aws:sqs:eu-west-1:123456789012:orders" } }
 
+  relay_database_user = "shop_relay_login"
+  admin_database_user = "shop_admin_login"
+
   zips = {
     relay = { s3_bucket = "code", s3_key = "relay-x86_64.zip" }
     purge = { s3_bucket = "code", s3_key = "purge-x86_64.zip", s3_object_version = "7" }

@@ -57,6 +57,8 @@ pub struct Event {
     /// Whether it is the `migrate` of a deploy, which covers all sources and fails unless they are
     /// ready.
     pub is_deploy: bool,
+    /// The schema version that the deploy expects this function to have.
+    pub schema_version: Option<i64>,
 }
 
 impl Event {
@@ -71,10 +73,16 @@ impl Event {
 
     fn read(mut event: Value) -> Self {
         // In any other event, `deploy` is refused as an unknown field.
-        let is_deploy = event == json!({"command": "migrate", "deploy": true});
+        let schema_version = event["schema_version"].as_i64();
+        let mut deploy = json!({"command": "migrate", "deploy": true});
+        if let Some(version) = schema_version {
+            deploy["schema_version"] = version.into();
+        }
+        let is_deploy = event == deploy;
         let mut take = |name| event.as_object_mut()?.remove(name);
         if is_deploy {
             take("deploy");
+            take("schema_version");
         }
 
         let is_via = take("via") == Some(json!(true));
@@ -97,6 +105,7 @@ impl Event {
                 is_via,
                 suggest_via,
                 is_deploy,
+                schema_version,
             },
             Err(problem) => Self::refused(VerbError::Usage(problem), is_via),
         }
@@ -110,6 +119,7 @@ impl Event {
             is_via,
             suggest_via: None,
             is_deploy: false,
+            schema_version: None,
         }
     }
 }
@@ -235,6 +245,8 @@ mod tests {
             (r#"{"command": "resume", "key": "customer-7", "reason": "r"}"#, "`key`"),
             (r#"{"command": "pause", "reason": "a\u0000"}"#, "\"reason\" has a NUL"),
             (r#"{"command": "migrate", "deploy": true, "check": true}"#, "`deploy`"),
+            (r#"{"command": "migrate", "schema_version": 26}"#, "`schema_version`"),
+            (r#"{"command": "migrate", "deploy": true, "schema_version": "26"}"#, "`deploy`"),
             ("{}", "`command`"),
             ("null", "null"),
             (r#"["migrate"]"#, "array"),

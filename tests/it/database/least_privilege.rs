@@ -351,9 +351,10 @@ fn each_function_signs_in_as_its_own_user_and_as_no_other() {
     let parameters = json!({
         "DatabaseAuth": "iam", "DatabaseResourceId": "db-ABC", "RelaySecretArn": OTHER_SECRET,
         "AdminSecretArn": OTHER_SECRET, "QueueArns": [QUEUE],
+        "RelayDatabaseUser": "shop_relay_login", "AdminDatabaseUser": "shop_admin_login",
     });
     let stack = Stack::with(&parameters);
-    let users = ["outbox_relay_login", "outbox_admin_login"];
+    let users = ["shop_relay_login", "shop_admin_login"];
     for (function, own) in
         [("RelayFunction", users[0]), ("PurgeFunction", users[1]), ("AdminFunction", users[1])]
     {
@@ -368,18 +369,37 @@ fn each_function_signs_in_as_its_own_user_and_as_no_other() {
     }
 }
 
+#[test]
+fn the_relay_may_read_what_doctor_checks_only_of_its_own_topics_and_bucket() {
+    let topic = "arn:aws:sns:us-east-1:000000000000:events";
+    for place in ["s3://bodies", "s3://bodies/large/shop"] {
+        let stack = Stack::with(&json!({ "TopicArns": [topic], "ClaimCheckLocation": place }));
+        let role = stack.role_of("RelayFunction");
+        for (action, own, other) in [
+            ("sns:GetTopicAttributes", topic, OTHER_TOPIC),
+            ("s3:GetLifecycleConfiguration", "arn:aws:s3:::bodies", "arn:aws:s3:::bodies-2"),
+        ] {
+            assert!(role.allows(&Call::new(action, own), &[]), "{action} with {place}");
+            cannot(&role, &[(action, other)]);
+        }
+    }
+}
+
 /// A blue/green switch or a restore gives the database a new resource id.
 #[test]
 fn each_function_signs_in_to_every_listed_database_and_to_no_other() {
     let ids = ["db-BLUE", "db-GREEN", "cluster-RESTORED", "prx-0123"];
     for n_listed in 1..=ids.len() {
-        let stack = Stack::with(&json!({ "DatabaseResourceId": ids[..n_listed].join(",") }));
+        let stack = Stack::with(&json!({
+            "DatabaseResourceId": ids[..n_listed].join(","),
+            "RelayDatabaseUser": "shop_relay_login", "AdminDatabaseUser": "shop_admin_login",
+        }));
         for (function, own) in [("Relay", "relay"), ("Purge", "admin"), ("Admin", "admin")] {
             let role = stack.role_of(&format!("{function}Function"));
             for (index, id) in ids.iter().enumerate() {
                 for user in ["relay", "admin"] {
                     let start = "arn:aws:rds-db:us-east-1:000000000000:dbuser";
-                    let login = format!("{start}:{id}/outbox_{user}_login");
+                    let login = format!("{start}:{id}/shop_{user}_login");
                     let is_allowed = role.allows(&Call::new("rds-db:connect", &login), &[]);
                     assert_eq!(is_allowed, index < n_listed && user == own, "{function}: {login}");
                 }

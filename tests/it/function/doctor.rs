@@ -106,6 +106,19 @@ async fn in_a_stack_the_relays_doctor_uploads_a_test_object_to_the_claim_check_b
 }
 
 #[tokio::test]
+async fn lifecycle_rules_that_the_relay_may_not_read_are_a_note() {
+    let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
+    let orders = json!({ "target": queue.url(), "claim_check": "s3://bodies/large" });
+    let s3 = ScriptedS3::start();
+    s3.answer_next([Answer::Accept, Answer::error(403, "AccessDenied", "no")]);
+    let mut relay = command("relay", &db.url(), &json!({ "orders": orders }));
+    relay.env("OUTBOX_PROBE_QUEUE_URL", queue.url()).env("AWS_ENDPOINT_URL_S3", s3.url());
+    let report = doctor(relay).await;
+    assert_eq!(report["healthy"], true, "{report}");
+    assert!(report.to_string().contains("needs s3:GetLifecycleConfiguration"), "{report}");
+}
+
+#[tokio::test]
 async fn doctor_explains_that_the_source_placeholder_cannot_select_a_custom_event_bus() {
     let (db, endpoint) = (
         Database::fresh().await,

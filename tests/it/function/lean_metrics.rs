@@ -106,7 +106,7 @@ async fn lines_with_problem(id: &str, function: &str) -> Vec<Value> {
             )
             .await;
         }
-        "DeadMessagesAlarm" | "HeldGroupsAlarm" => {
+        "DeadMessagesAlarm" | "DeadWaitingAlarm" | "HeldGroupsAlarm" => {
             let orders = json!({ "target": endpoint.queue_url("orders.fifo"), "on_dead": "hold" });
             command.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
             let message = |payload| NewMessage::new("orders", "t", payload).in_group("g");

@@ -123,6 +123,9 @@ fn each_release_and_schema_version_changes_the_migration_resource() {
         format!("release {release}, schema {schema}"),
         "update Migration in infra/template.yaml, then run make check-infra ONLY=cdk UPDATE=1"
     );
+    assert_eq!(template()["Resources"]["Migration"]["Properties"]["SchemaVersion"], schema);
+    let module = crate::repository::markdown::page("infra/terraform/migration.tf");
+    assert!(module.contains(&format!("schema_version = {schema} ")), "update migration.tf");
 }
 
 /// `sam build` uses the release profile, where cargo-lambda makes panics abort unless the profile

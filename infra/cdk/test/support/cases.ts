@@ -26,6 +26,8 @@ function fakeZips(): string {
   return folder;
 }
 
+export const LOGINS = { relayDatabaseUser: 'shop_relay_login', adminDatabaseUser: 'shop_admin_login' };
+
 /** The least that has to be given, with IAM. */
 export const LEAST: OutboxRelayProps = {
   code: { zips: ZIPS },
@@ -34,12 +36,13 @@ export const LEAST: OutboxRelayProps = {
   databaseHost: 'shop.cluster-abc.eu-west-1.rds.amazonaws.com',
   databaseName: 'shop',
   databaseResourceId: 'cluster-ABCDEFGHIJ',
+  ...LOGINS,
   destinations: { orders: QUEUE },
   queueArns: [QUEUE],
   alarmTopicArn: 'none',
 };
 
-const { databaseResourceId: _id, ...WITHOUT_IAM } = LEAST;
+const { databaseResourceId: _id, relayDatabaseUser: _relay, adminDatabaseUser: _admin, ...WITHOUT_IAM } = LEAST;
 
 /** Wakes, an hourly timer and a database that pauses, without a VPC. */
 export const PAUSING: OutboxRelayProps = {

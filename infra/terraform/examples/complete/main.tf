@@ -29,6 +29,8 @@ module "outbox" {
   database_host        = data.aws_rds_cluster.shop.endpoint
   database_name        = "shop"
   database_resource_id = data.aws_rds_cluster.shop.cluster_resource_id
+  relay_database_user  = "shop_relay_login"
+  admin_database_user  = "shop_admin_login"
 
   destinations = {
     orders = { target = aws_sqs_queue.orders.arn, on_dead = "hold" }

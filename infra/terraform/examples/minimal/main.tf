@@ -8,6 +8,9 @@ module "outbox" {
   database_name   = "shop"
   alarm_topic_arn = "arn:aws:sns:eu-west-1:123456789012:alarms"
 
+  relay_database_user = "shop_relay_login"
+  admin_database_user = "shop_admin_login"
+
   destinations = {
     orders = { target = "arn:aws:sqs:eu-west-1:123456789012:orders" }
   }

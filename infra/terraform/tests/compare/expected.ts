@@ -99,11 +99,11 @@ export function counterparts(id: string, type: string, properties: Attributes): 
   return [[address, all], ...parts];
 }
 
-function invocation({ AdminFunction, Settings }: Attributes): Attributes {
+function invocation({ AdminFunction, SchemaVersion, Settings }: Attributes): Attributes {
   const zip = { path: null, s3_bucket: 'code', s3_key: 'admin_function.zip', s3_object_version: '7' };
   return {
     function_name: AdminFunction,
-    input: JSON.stringify({ command: 'migrate', deploy: true }),
+    input: JSON.stringify({ command: 'migrate', deploy: true, schema_version: Number(SchemaVersion) }),
     lifecycle_scope: 'CREATE_ONLY',
     triggers: { code: JSON.stringify(zip), settings: Settings },
   };

@@ -16,7 +16,8 @@ const SECRET = 'arn:aws:secretsmanager:eu-west-1:123456789012:secret:login';
 const ZIPS = { relay: { path: 'r.zip' }, purge: { path: 'p.zip' }, admin: { path: 'a.zip' } };
 const orders = (options: Attributes) => ({ destinations: { orders: { target: QUEUE, ...options } } });
 const QUERY = 'SELECT slug AS name FROM tenant';
-const LEAST = { subnet_ids: ['subnet-1'], database_host: 'db', database_name: 'shop', alarm_topic_arn: 'none', zips: ZIPS, ...orders({}) };
+const DATABASE = { database_host: 'db', database_name: 'shop', relay_database_user: 'shop_relay', admin_database_user: 'shop_admin' };
+const LEAST = { subnet_ids: ['subnet-1'], ...DATABASE, alarm_topic_arn: 'none', zips: ZIPS, ...orders({}) };
 
 /** Samples for the numbers that the template checks with a pattern. */
 const NUMBERS: Record<string, string[]> = {
@@ -27,6 +28,11 @@ const NUMBERS: Record<string, string[]> = {
 const RULES: Record<string, Trial[]> = {
   FunctionsNeedASecurityGroup: [[{}]], // The module looks the VPC up.
   IamNeedsTheResourceId: [[{}]], // The module only warns.
+  IamNeedsTheLogins: [
+    [{ relay_database_user: null }, 'relay_database_user'],
+    [{ admin_database_user: '' }, 'admin_database_user'],
+    [{ database_auth: 'secret', relay_secret_arn: SECRET, admin_secret_arn: SECRET, relay_database_user: null, admin_database_user: null }],
+  ],
   AVpcNeedsSubnets: [
     [{ subnet_ids: [], vpc_id: 'vpc-1' }, 'vpc_id'],
     [{ subnet_ids: [], security_group_ids: ['sg-1'] }, 'security_group_ids'],

@@ -37,7 +37,7 @@ impl Doctor {
 
     /// Checks the destinations in the order of their names, without sending a message.
     /// `allowed_bytes` is from [`super::Examined`]. `account` is that of the relay's stack, if it
-    /// has one. It is a problem if such a relay may not inspect a queue or bus there.
+    /// has one. It is a problem if such a relay may not inspect a target there.
     pub async fn examine_destinations(
         account: Option<&str>,
         publisher: &AwsPublisher,
@@ -104,8 +104,8 @@ impl Doctor {
     }
 }
 
-/// A stack's relay may only put objects, so nothing but a write shows that its grant, key and route
-/// work.
+/// A stack's relay may not list or read objects, so nothing but a write shows that its grant, key
+/// and route work.
 async fn examine_bucket(
     publisher: &AwsPublisher,
     destination: &Destination,
@@ -123,9 +123,11 @@ async fn examine_bucket(
     };
     let mut findings = vec![finding];
     if is_there {
-        // A denied request gives no finding, because no relay needs that permission.
-        if let Ok(lifecycle) = publisher.lifecycle(claim_check).await {
-            findings.extend(large::judge_lifecycle(destination, claim_check, &lifecycle));
+        match publisher.lifecycle(claim_check).await {
+            Ok(rules) => findings.extend(large::judge_lifecycle(destination, claim_check, &rules)),
+            Err(failure) => {
+                findings.push(large::unread_lifecycle(destination, claim_check, &failure));
+            }
         }
     }
     findings

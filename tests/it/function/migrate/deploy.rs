@@ -37,6 +37,21 @@ async fn the_migration_in_a_deploy_is_idempotent() {
 }
 
 #[tokio::test]
+async fn a_deploy_that_expects_another_schema_version_is_refused_before_it_migrates() {
+    let db = at_version(25).await;
+    let (function, _secret) = admin(&db.url_as("outbox_admin").await, &db.url(), &[]).await;
+    let expecting = async |version: i32| {
+        let event = json!({ "command": "migrate", "deploy": true, "schema_version": version });
+        function.invoke(&event, MINUTE).await
+    };
+    for other in [SCHEMA_VERSION - 1, SCHEMA_VERSION + 1] {
+        assert_refused(expecting(other).await, "other_release", &format!("version {other}"));
+    }
+    assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, 25);
+    assert_eq!(expecting(SCHEMA_VERSION).await, Ok(ready(1, 1)));
+}
+
+#[tokio::test]
 async fn a_deploy_fails_on_a_destinations_file_that_would_stop_the_relay() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;

@@ -96,6 +96,8 @@ fn each_function_has_its_own_least_privilege_role() {
         "kms:Decrypt",
         "kms:GenerateDataKey",
         "lambda:InvokeFunction",
+        "s3:GetLifecycleConfiguration",
+        "sns:GetTopicAttributes",
         "sns:Publish",
         "sqs:GetQueueAttributes",
         "sqs:SendMessage",

@@ -110,6 +110,7 @@ fn alarms_on_the_state_of_sources_watch_the_worst_invocation() {
     let alarms = resources(&template(), "AWS::CloudWatch::Alarm");
     for id in [
         "BacklogAgeAlarm",
+        "DeadWaitingAlarm",
         "HeldGroupsAlarm",
         "BreakerOpenAlarm",
         "LongPauseAlarm",
@@ -131,4 +132,11 @@ fn every_alarm_links_to_the_runbook_and_notifies_on_alarm_and_recovery() {
         ]);
         assert_eq!((&alarm["AlarmActions"], &alarm["OKActions"]), (&topic, &topic), "{name}");
     }
+}
+
+/// Both watch a state that only some runs report, so a shorter period would clear them between runs.
+#[test]
+fn the_alarm_on_waiting_dead_messages_has_the_period_of_held_groups() {
+    let alarms = resources(&template(), "AWS::CloudWatch::Alarm");
+    assert_eq!(alarms["DeadWaitingAlarm"]["Period"], alarms["HeldGroupsAlarm"]["Period"]);
 }

@@ -33,8 +33,14 @@ const IN_EVERY_STACK: [&str; 11] = [
     "relay-not-running",
     "relay-throttles",
 ];
-const IN_SOME_STACKS: [&str; 5] =
-    ["relay-duration", "sources-invalid", "sources-unvisited", "wake-failures", "wake-waiting"];
+const IN_SOME_STACKS: [&str; 6] = [
+    "dead-waiting",
+    "relay-duration",
+    "sources-invalid",
+    "sources-unvisited",
+    "wake-failures",
+    "wake-waiting",
+];
 
 /// The parts of a stack that bring alarms of their own.
 #[derive(Clone, Copy, Default)]

@@ -136,6 +136,20 @@ pub(super) fn judge_bucket(
     }
 }
 
+/// Only a note, because sending doesn't need the rules.
+pub(super) fn unread_lifecycle(
+    destination: &Destination,
+    claim_check: &ClaimCheck,
+    Failure { code, .. }: &Failure,
+) -> Finding {
+    let advice = format!(
+        "could not read the lifecycle rules of the bucket {} ({code}), so it may delete large \
+         messages too early. The check needs s3:GetLifecycleConfiguration",
+        claim_check.location.bucket()
+    );
+    Finding::note(subject(destination), advice)
+}
+
 /// Judges when bodies become unreadable, and whether they are ever deleted.
 pub(super) fn judge_lifecycle(
     destination: &Destination,

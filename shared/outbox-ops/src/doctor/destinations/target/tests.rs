@@ -191,6 +191,17 @@ fn a_denied_inspection_is_a_note_and_a_denied_send_is_a_problem() {
 }
 
 #[test]
+fn in_a_stack_a_denied_inspection_in_its_own_account_names_the_missing_parameter() {
+    for (target, parameter) in [(QUEUE, "QueueArns"), (TOPIC, "TopicArns")] {
+        let destination = Destination::new("orders", Target::parse(target).unwrap());
+        let denied = Err(refusal("AuthorizationError"));
+        let finding = ungranted(&destination, &denied, "1").unwrap();
+        assert!(finding.severity == Problem && finding.advice.contains(parameter), "{finding:?}");
+        assert_eq!(ungranted(&destination, &denied, "2"), None);
+    }
+}
+
+#[test]
 fn the_finding_for_an_existing_queue_lists_its_attributes() {
     let said = judged(QUEUE, &Ok(queue())).swap_remove(0).1;
     let like = "(standard, encrypted with SQS's own key, retention 4 d 0 h, \
