@@ -77,10 +77,12 @@ DECLARE
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
         [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.refused_emulator", "destination.served_until", "identity.n_known"]],
-        [26, "function", ["do_note_failure", "give_up", "group_index_steps", "note_failure", "note_identity"]],
-        [26, "function", ["pause_copy", "pause_if_merged", "purge_failures", "refuses_target"]],
+        [26, "column", ["place.archived_until"]],
+        [26, "function", ["do_note_failure", "give_up", "group_index_steps", "has_commit_order", "note_failure"]],
+        [26, "function", ["note_identity", "pause_copy", "pause_if_merged", "purge_failures", "record_archived"]],
+        [26, "function", ["refuses_target"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
-        [26, "table", ["failing", "inbox_failure"]],
+        [26, "table", ["archive_state", "failing", "inbox_failure"]],
         [26, "trigger", ["identity.identity_inserted"]]
     ]';
 -- end sql/upgrade/names.sql
@@ -767,6 +769,12 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a message in an ordered group, marks it for outbox.move_if_overtaken. With commit order, it instead waits for the group''s turn, and draws the id again if it is no longer the latest.';
+CREATE OR REPLACE FUNCTION outbox.has_commit_order(destination text) RETURNS boolean
+LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    SELECT EXISTS (SELECT FROM outbox.destination AS state WHERE state.name = has_commit_order.destination COLLATE "C" AND state.commit_order)
+$function$;
+COMMENT ON FUNCTION outbox.has_commit_order IS 'Whether the destination has commit order. `outbox enqueue` then refuses a large file with groups, which would block producers.';
 -- end sql/schema/commit_order.sql
 
 -- begin sql/schema/bookmark_read.sql due_groups
@@ -1048,6 +1056,29 @@ UPDATE outbox.destination SET kept_target = NULL, refused_target = NULL, lacks_r
 WHERE kept_target IS NOT NULL AND outbox.target_account(kept_target) IS NULL;
 
 -- begin sql/schema/archive.sql
+-- What the purge has archived. A replay reads it to know whether the table still has its whole range.
+
+ALTER TABLE outbox.place ADD COLUMN IF NOT EXISTS archived_until timestamptz;
+COMMENT ON COLUMN outbox.place.archived_until IS 'For an archive: the latest time of sending among its messages. -infinity if that is unknown, and NULL before the first upload.';
+
+-- A row without a stamp was copied from another database, and the purge of 0.12.0 leaves only its runs. Neither proves an archive unused.
+CREATE OR REPLACE VIEW outbox.archive_state AS
+SELECT p.address, max(p.archived_until) AS archived_until,
+       bool_and(p.archived_until IS NULL AND p.stamp IS NOT NULL AND p.is_own) AND NOT EXISTS (
+           SELECT FROM outbox.run AS r WHERE r.function = 'purge' AND r.report ->> 'archive' = p.address AND r.report -> 'archived' > '0'
+       ) AS is_unused
+FROM outbox.place AS p
+WHERE p.kind = 'archive'
+GROUP BY p.address;
+COMMENT ON VIEW outbox.archive_state IS 'How far each archive reaches, and whether the purge has never stored an object there.';
+
+CREATE OR REPLACE FUNCTION outbox.record_archived(address text, sent_until timestamptz) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    UPDATE outbox.place AS p SET archived_until = sent_until
+    WHERE p.kind = 'archive' AND p.address = record_archived.address AND (p.archived_until >= sent_until) IS NOT TRUE
+$function$;
+COMMENT ON FUNCTION outbox.record_archived IS 'Records that this archive has a message that was sent at that time. The purge calls it before it deletes the rows.';
 -- end sql/schema/archive.sql
 
 -- Earlier purges recorded no time of sending, so it is estimated from their runs. The oldest run stands for those that were deleted.
@@ -1068,6 +1099,110 @@ SET archived_until = coalesce((
 WHERE p.kind = 'archive' AND p.archived_until IS NULL;
 
 -- begin sql/upgrade/samples.sql
+-- Turns off planner statistics for the columns with users' text, and removes the samples that ANALYZE has taken of them. pg_stats shows
+-- those to every login that has one of our roles, even without USAGE on the schema. It reads no message. A new install runs it too.
+-- To run it by hand, as a superuser or the schema's owner:
+--   psql -1 -f sql/upgrade/lock.sql -f sql/upgrade/samples.sql
+DO $samples$
+DECLARE
+    messages   CONSTANT regclass := 'outbox.message';
+    most_bytes CONSTANT bigint := 8 * 1024 * 1024; -- Of a table whose indexes may be rebuilt, which then takes some milliseconds.
+    sampled    record;
+    is_cleared boolean;
+    stand_ins  text[];
+    originals  text[];
+    statement  text;
+    checker    oid;
+BEGIN
+    -- This waits for an ANALYZE that is under way, and blocks no producer or relay.
+    LOCK TABLE outbox.message, outbox.destination, outbox.audit, outbox.replay, outbox.relay_bookmark IN SHARE UPDATE EXCLUSIVE MODE;
+    ALTER TABLE outbox.message ALTER payload SET STATISTICS 0, ALTER headers SET STATISTICS 0, ALTER last_error SET STATISTICS 0;
+
+    FOR sampled IN
+        SELECT listed.relation, n.nspname, c.relname, c.relhassubclass, a.attname, a.attnum,
+               concat(format_type(a.atttypid, a.atttypmod), ' COLLATE ' || nullif(a.attcollation, 0)::regcollation) AS type_name,
+               CASE a.attstorage WHEN 'p' THEN 'PLAIN' WHEN 'm' THEN 'MAIN' WHEN 'e' THEN 'EXTERNAL' ELSE 'EXTENDED' END AS storage,
+               CASE a.attcompression WHEN 'l' THEN 'lz4' WHEN 'p' THEN 'pglz' ELSE 'default' END AS compression,
+               row_security_active(c.oid) -- It hides the table from pg_stats.
+               OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname))
+                   AS has_samples
+        FROM (VALUES (messages, '{payload,headers,last_error,message_group,correlation_id,traceparent,tracestate}'::name[]),
+                     ('outbox.destination', '{paused_by,pause_reason}'), ('outbox.audit', '{actor,selection,reason}'),
+                     ('outbox.replay', '{request,plan}'), ('outbox.relay_bookmark', '{bounds}')) AS listed (relation, columns)
+        JOIN pg_catalog.pg_class AS c ON c.oid = listed.relation
+        JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+        JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attname = ANY (listed.columns)
+        ORDER BY c.oid, a.attnum
+    LOOP
+        is_cleared := true;
+        IF NOT sampled.has_samples THEN
+            NULL;
+        ELSIF has_table_privilege('pg_catalog.pg_statistic', 'DELETE') THEN
+            DELETE FROM pg_catalog.pg_statistic WHERE starelid = sampled.relation AND staattnum = sampled.attnum;
+        ELSIF current_setting('server_version_num')::integer >= 180000 THEN
+            PERFORM pg_clear_attribute_stats(sampled.nspname::text, sampled.relname::text, sampled.attname::text, is_inherited)
+            FROM unnest(ARRAY[false, true]) AS is_inherited;
+        ELSE
+
+        -- Before Postgres 18, an owner has one way: setting the column's type, even to the same one, drops its statistics. Postgres
+        -- refuses that while a view, broken_rule or message_updated uses the column, so they are set aside. No other session sees that.
+        BEGIN
+            SELECT t.oid INTO checker FROM pg_catalog.pg_trigger AS t WHERE t.tgrelid = sampled.relation AND t.tgname = 'message_updated';
+            IF sampled.relhassubclass OR (sampled.relation = messages OR pg_relation_size(sampled.relation) > most_bytes) AND EXISTS (
+                SELECT FROM pg_catalog.pg_depend AS d
+                WHERE (d.refclassid, d.refobjid, d.refobjsubid) = ('pg_class'::regclass, sampled.relation, sampled.attnum)
+                  AND d.classid NOT IN ('pg_rewrite'::regclass, 'pg_proc'::regclass, 'pg_attrdef'::regclass)
+                  AND (d.classid <> 'pg_trigger'::regclass OR d.objid IS DISTINCT FROM checker))
+            THEN
+                -- Postgres would scan the table for an index or a constraint.
+                RAISE dependent_objects_still_exist USING MESSAGE = 'an index or another object uses the column';
+            END IF;
+
+            SELECT array_agg(head || 'SELECT ' || empty.columns), array_agg(head || pg_get_viewdef(v.oid)) INTO stand_ins, originals
+            FROM pg_catalog.pg_class AS v
+            CROSS JOIN format('CREATE OR REPLACE VIEW %s %s AS ', v.oid::regclass, 'WITH (' || array_to_string(v.reloptions, ', ') || ')') AS head
+            CROSS JOIN LATERAL (
+                SELECT string_agg(format('CAST(NULL AS %s) %s AS %I', format_type(a.atttypid, a.atttypmod),
+                                         'COLLATE ' || nullif(a.attcollation, 0)::regcollation, a.attname), ', ' ORDER BY a.attnum) AS columns
+                FROM pg_catalog.pg_attribute AS a
+                WHERE a.attrelid = v.oid
+            ) AS empty
+            WHERE v.relkind = 'v' AND v.oid IN (
+                SELECT r.ev_class
+                FROM pg_catalog.pg_rewrite AS r
+                JOIN pg_catalog.pg_depend AS d ON (d.classid, d.objid) = (r.tableoid, r.oid)
+                WHERE (d.refclassid, d.refobjid, d.refobjsubid) = ('pg_class'::regclass, sampled.relation, sampled.attnum));
+            IF checker IS NOT NULL THEN
+                originals := originals || ARRAY[pg_get_triggerdef(checker), 'ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_updated'];
+                DROP TRIGGER message_updated ON outbox.message;
+            END IF;
+
+            IF sampled.relation = messages THEN
+                stand_ins := stand_ins || ARRAY['CREATE OR REPLACE FUNCTION outbox.broken_rule(m outbox.message) RETURNS text LANGUAGE sql RETURN NULL::text'];
+                originals := pg_get_functiondef('outbox.broken_rule'::regproc) || originals;
+            END IF;
+
+            FOREACH statement IN ARRAY stand_ins || ARRAY[
+                format('ALTER TABLE %s ALTER %I TYPE %s', sampled.relation, sampled.attname, sampled.type_name),
+                format('ALTER TABLE %s ALTER %I SET STORAGE %s', sampled.relation, sampled.attname, sampled.storage),
+                format('ALTER TABLE %s ALTER %I SET COMPRESSION %s', sampled.relation, sampled.attname, sampled.compression)
+            ] || originals LOOP
+                EXECUTE statement;
+            END LOOP;
+        EXCEPTION WHEN dependent_objects_still_exist OR feature_not_supported OR syntax_error_or_access_rule_violation THEN
+            is_cleared := false;
+            RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of %s.%s: %s', sampled.relname, sampled.attname, SQLERRM),
+                HINT = 'See docs/reference/schema.md#planner-statistics.';
+        END;
+        END IF;
+
+        -- Without statistics, the old samples would stay for good. With them, an erasure's ANALYZE replaces the samples.
+        IF is_cleared THEN
+            EXECUTE format('ALTER TABLE %s ALTER %I SET STATISTICS 0', sampled.relation, sampled.attname);
+        END IF;
+    END LOOP;
+END
+$samples$;
 -- end sql/upgrade/samples.sql
 
 -- ---------------------------------------------------------------------------------------------------------
@@ -1136,7 +1271,7 @@ DECLARE
         SELECT oid FROM pg_catalog.pg_class
         WHERE relnamespace = outbox_schema AND pg_has_role(relowner, 'USAGE')
           AND relname IN ('wake', 'relay_bookmark', 'late_message', 'late_below', 'bookmark_state', 'replay', 'archive_upload',
-                          'identity', 'identity_state', 'identity_history', 'place', 'inbox_failure', 'failing'));
+                          'identity', 'identity_state', 'identity_history', 'place', 'inbox_failure', 'failing', 'archive_state'));
     statement text;
 BEGIN
     FOR statement IN

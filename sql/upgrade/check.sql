@@ -67,10 +67,12 @@ DECLARE
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]],
         [26, "column", ["destination.reaches_aws", "destination.refused_by", "destination.refused_emulator", "destination.served_until", "identity.n_known"]],
-        [26, "function", ["do_note_failure", "give_up", "group_index_steps", "note_failure", "note_identity"]],
-        [26, "function", ["pause_copy", "pause_if_merged", "purge_failures", "refuses_target"]],
+        [26, "column", ["place.archived_until"]],
+        [26, "function", ["do_note_failure", "give_up", "group_index_steps", "has_commit_order", "note_failure"]],
+        [26, "function", ["note_identity", "pause_copy", "pause_if_merged", "purge_failures", "record_archived"]],
+        [26, "function", ["refuses_target"]],
         [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
-        [26, "table", ["failing", "inbox_failure"]],
+        [26, "table", ["archive_state", "failing", "inbox_failure"]],
         [26, "trigger", ["identity.identity_inserted"]]
     ]';
 -- end sql/upgrade/names.sql
