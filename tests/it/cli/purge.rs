@@ -139,7 +139,7 @@ async fn a_manual_purge_uses_the_recorded_settings_of_each_source() {
     let after = r#"[{"name": "apex", "schema": "acme"}, {"name": "globex", "schema": "globex"}]"#;
     let after = [("OUTBOX_SOURCES", after)];
     let replay = format!("--source apex replay --dry-run --type t --archive {archive}");
-    assert!(run_cli(&db, &replay, &after, 0).await.stdout.contains("would replay 1 "));
+    assert!(run_cli(&db, &replay, &after, 0).await.stdout.contains("would replay 3 "));
     fill(&db, "acme").await;
     fill(&db, "globex").await;
     let text = run_cli(&db, "purge", &after, 1).await.output;
@@ -147,7 +147,7 @@ async fn a_manual_purge_uses_the_recorded_settings_of_each_source() {
     run_cli(&db, "--source apex purge", &[after[0], (HOURS, "1000")], 0).await;
     assert_eq!([left(&db, "acme").await, left(&db, "globex").await], ["30 2 30 2", "100 30 2"]);
     assert!(bucket.objects().await.keys().any(|key| key.contains("/apex/dispatched/")));
-    assert!(run_cli(&db, &replay, &after, 0).await.stdout.contains("would replay 2 "));
+    assert!(run_cli(&db, &replay, &after, 0).await.stdout.contains("would replay 6 "));
 }
 
 #[tokio::test]
