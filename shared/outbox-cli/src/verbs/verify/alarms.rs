@@ -119,7 +119,13 @@ fn judge(
     for alarm in alarms.iter().filter(|alarm| alarm.state_value == Some(StateValue::Alarm)) {
         let (name, cure) =
             (alarm.alarm_name().unwrap_or_default(), alarm.alarm_description().unwrap_or_default());
-        findings.push(Finding::problem(SUBJECT, format!("{name} is on. {cure}")));
+        let advice = format!("{name} is on. {cure}");
+        // Dead messages may wait for days, and for the very deploy that mends their cause.
+        findings.push(if name.ends_with("-dead-waiting") {
+            Finding::note(SUBJECT, advice)
+        } else {
+            Finding::problem(SUBJECT, advice)
+        });
     }
 
     let names = |is_one: &dyn Fn(&MetricAlarm) -> bool| {
@@ -213,6 +219,21 @@ mod tests {
         assert_eq!(severities(StateValue::InsufficientData, 300.0), [Severity::Note]);
         assert_eq!(severities(StateValue::InsufficientData, 3_000.0), [Severity::Problem]);
         assert_eq!(severities(StateValue::Alarm, 5.0), [Severity::Problem]);
+    }
+
+    #[test]
+    fn dead_messages_that_wait_are_only_a_note() {
+        let mut alarms = alarms(&StateValue::Alarm);
+        let mut waiting = alarms[0].clone();
+        waiting.alarm_name = Some("shop-dead-waiting".to_owned());
+        alarms.push(waiting);
+        let findings = judge("shop", StackParts::default(), &alarms, 5.0);
+        let found: Vec<_> = findings.iter().map(|it| (it.severity, it.advice.trim())).collect();
+        let expected = [
+            (Severity::Problem, "shop-backlog-age is on."),
+            (Severity::Note, "shop-dead-waiting is on."),
+        ];
+        assert_eq!(found, expected);
     }
 
     #[test]
