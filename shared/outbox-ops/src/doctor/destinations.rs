@@ -37,7 +37,7 @@ impl Doctor {
 
     /// Checks the destinations in the order of their names, without sending a message.
     /// `allowed_bytes` is from [`super::Examined`]. `account` is that of the relay's stack, if it
-    /// has one. It is a problem if such a relay may not inspect a target there.
+    /// has one. It is a problem if such a relay may not inspect a queue or bus there.
     pub async fn examine_destinations(
         account: Option<&str>,
         publisher: &AwsPublisher,

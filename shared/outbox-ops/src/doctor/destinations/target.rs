@@ -88,7 +88,7 @@ pub(super) fn no_route_to_probe_queue(failure: &Failure, needs_sqs: bool) -> Opt
     })
 }
 
-/// A stack grants inspecting a target together with sending to it. So a denied inspection
+/// A stack grants inspecting a queue or bus together with sending to it. So a denied inspection
 /// shows a missing grant, even where AWS refuses an empty request before it checks the permission.
 pub(super) fn ungranted(
     destination: &Destination,
@@ -99,7 +99,8 @@ pub(super) fn ungranted(
     let parameter = match target {
         Target::Queue { .. } => "QueueArns",
         Target::ClassicBus(_) | Target::CustomBus(_) => "EventBusArns",
-        Target::Topic { .. } => "TopicArns",
+        // A permissions boundary may allow only sns:Publish. `judge` notes that denial.
+        Target::Topic { .. } => return None,
     };
     let (address, (look, send)) = (target.address(), permissions(target));
     let is_own = address.split([':', '/']).any(|part| part == account);

@@ -191,14 +191,14 @@ fn a_denied_inspection_is_a_note_and_a_denied_send_is_a_problem() {
 }
 
 #[test]
-fn in_a_stack_a_denied_inspection_in_its_own_account_names_the_missing_parameter() {
-    for (target, parameter) in [(QUEUE, "QueueArns"), (TOPIC, "TopicArns")] {
-        let destination = Destination::new("orders", Target::parse(target).unwrap());
-        let denied = Err(refusal("AuthorizationError"));
-        let finding = ungranted(&destination, &denied, "1").unwrap();
-        assert!(finding.severity == Problem && finding.advice.contains(parameter), "{finding:?}");
-        assert_eq!(ungranted(&destination, &denied, "2"), None);
-    }
+fn in_a_stack_a_denied_inspection_is_a_problem_for_its_own_queue_but_not_for_a_topic() {
+    let [orders, events] =
+        [QUEUE, TOPIC].map(|target| Destination::new("orders", Target::parse(target).unwrap()));
+    let denied = Err(refusal("AuthorizationError"));
+    let finding = ungranted(&orders, &denied, "1").unwrap();
+    assert!(finding.severity == Problem && finding.advice.contains("QueueArns"), "{finding:?}");
+    assert_eq!(ungranted(&orders, &denied, "2"), None);
+    assert_eq!(ungranted(&events, &denied, "1"), None);
 }
 
 #[test]
