@@ -146,7 +146,8 @@ async fn a_large_file_is_refused_only_if_it_has_a_group_in_a_destination_with_co
         let (code, output) = enqueue(&url, &file, &[]).await;
         assert_eq!(code, Some(1), "{output}");
         assert!(
-            output.contains("ledger has commit order") && output.contains("Pipe it"),
+            output.contains("ledger has commit order")
+                && output.contains("Pipe it instead, with one message on each line"),
             "{output}"
         );
         assert_eq!(db.count("pending").await, 0);

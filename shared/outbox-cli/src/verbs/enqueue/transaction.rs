@@ -118,7 +118,8 @@ impl Writer<'_> {
         let Some(destination) = found.first() else { return Ok(()) };
         Err(Failure::problem(format!(
             "{} has commit order, so a file of this size would block its producers until the end. \
-             Pipe it instead, which commits in parts: cat FILE | outbox enqueue --file -",
+             Pipe it instead, with one message on each line, which commits in parts: \
+             cat FILE | outbox enqueue --file -",
             plain(destination)
         )))
     }
