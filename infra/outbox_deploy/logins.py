@@ -15,8 +15,11 @@ MAX_STEM = 50
 
 def name_after_stack(plan: Plan) -> None:
     """Two stacks with the same logins could use each other's outboxes. An existing stack keeps its names."""
+    name = stem(plan.stack.name)
+    # Until 0.13.0, outbox_relay_login and outbox_admin_login were the defaults, so an older stack of any name may have them.
+    name = f"outbox_{digest(plan.stack.name)}" if name == "outbox" else name
     for role in ("Relay", "Admin") if plan["DatabaseAuth"] == "iam" or not plan.stack.is_live else ():
-        plan.fill(f"{role}DatabaseUser", f"{stem(plan.stack.name)}_{role.lower()}_login")
+        plan.fill(f"{role}DatabaseUser", f"{name}_{role.lower()}_login")
 
 
 def stem(stack: str) -> str:
@@ -24,7 +27,11 @@ def stem(stack: str) -> str:
     name = stack.lower().replace("-", "_")
     if f"{name}_".startswith("pg_"):
         name = f"outbox_{name}"
-    return name if len(name) <= MAX_STEM else f"{name[: MAX_STEM - 9]}_{sha256(stack.encode()).hexdigest()[:8]}"
+    return name if len(name) <= MAX_STEM else f"{name[: MAX_STEM - 9]}_{digest(stack)}"
+
+
+def digest(stack: str) -> str:
+    return sha256(stack.encode()).hexdigest()[:8]
 
 
 def look_up(plan: Plan) -> None:

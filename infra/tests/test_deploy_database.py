@@ -443,6 +443,18 @@ class Saving(Case):
         self.assertLessEqual({"shop_prod_relay_login", "shop_prod_admin_login", "outbox_pg_shop_relay_login"}, set(logins))
         self.assertTrue(all(re.fullmatch(r"[a-z0-9_]{1,63}", login) for login in logins), logins)
 
+    def test_a_new_stack_with_the_default_name_avoids_the_former_default_logins_and_a_live_one_keeps_them(self) -> None:
+        def logins() -> list[str]:
+            parameters = {one["ParameterKey"]: one["ParameterValue"] for one in self.aws.stacks["outbox"]["Parameters"]}
+            return [parameters["RelayDatabaseUser"], parameters["AdminDatabaseUser"]]
+
+        self.deploys()
+        self.assertRegex(" ".join(logins()), r"^outbox_([0-9a-f]{8})_relay_login outbox_\1_admin_login$")
+        self.deploys(f"{AGREED} {SET} RelayDatabaseUser=outbox_relay_login AdminDatabaseUser=outbox_admin_login")
+        self.config.unlink()
+        self.deploys(f"{AGREED} {SET} PollMs=50")
+        self.assertEqual(logins(), ["outbox_relay_login", "outbox_admin_login"])
+
     def test_an_existing_stack_keeps_its_logins_and_a_given_name_wins(self) -> None:
         self.deploys(f"{AGREED} --stack-name shop {SET} RelayDatabaseUser=outbox_relay_login AdminDatabaseUser=operator")
         self.config.unlink()
