@@ -1550,11 +1550,13 @@ Resources:
               stack = cloudformation.describe_stacks(StackName=event["StackId"])["Stacks"][0]
               if not stack["StackStatus"].endswith("ROLLBACK_IN_PROGRESS"):
                   properties = event["ResourceProperties"]
-                  migrate(properties["AdminFunction"], int(properties["SchemaVersion"]), context)
+                  migrate(properties["AdminFunction"], properties.get("SchemaVersion"), context)
 
 
-          def migrate(function: str, version: int, context: Any) -> None:
-              request = json.dumps({"command": "migrate", "deploy": True, "schema_version": version})
+          def migrate(function: str, version: str | None, context: Any) -> None:
+              # On the way back to release 0.12.0, this code can get its properties, which have no version.
+              expected = {"schema_version": int(version)} if version else {}
+              request = json.dumps({"command": "migrate", "deploy": True, **expected})
               while (seconds := seconds_left(context)) > 0:
                   config = Config(connect_timeout=5, read_timeout=seconds, tcp_keepalive=True, retries={"total_max_attempts": 1})
                   try:

@@ -108,17 +108,19 @@ class Handler(unittest.TestCase):
         self.enterContext(mock.patch.dict(os.environ, environment, clear=True))
         self.sleep = self.enterContext(mock.patch("time.sleep"))
 
-    def deploy(self, kind: str, *replies: dict[str, Any], seconds: float = 900, each: float = 100) -> str:
+    def deploy(self, kind: str, *replies: dict[str, Any], seconds: float = 900, each: float = 100, has_version: bool = True) -> str:
         """Returns the answer's status and reason. The handler must ask for exactly these replies. Each takes `each` seconds."""
         self.sleep.reset_mock()
         self.aws.replies, self.aws.invocations, self.aws.answers = list(replies), [], []
         module: dict[str, Any] = {}
         exec(FUNCTION["Code"]["ZipFile"], module)
-        event = {**IDS, "RequestType": kind, "ResponseURL": self.aws.url, "ResourceProperties": PROPERTIES}
+        properties = PROPERTIES if has_version else {"AdminFunction": "outbox-admin"}
+        event = {**IDS, "RequestType": kind, "ResponseURL": self.aws.url, "ResourceProperties": properties}
         context = SimpleNamespace(get_remaining_time_in_millis=lambda: (seconds - self.slept() - each * len(self.aws.invocations)) * 1000)
         module[FUNCTION["Handler"].removeprefix("index.")](event, context)
 
-        self.assertEqual(self.aws.invocations, [("outbox-admin", {"command": "migrate", "deploy": True, "schema_version": 27})] * len(replies))
+        request = {"command": "migrate", "deploy": True} | ({"schema_version": 27} if has_version else {})
+        self.assertEqual(self.aws.invocations, [("outbox-admin", request)] * len(replies))
         [body] = self.aws.answers
         self.assertLessEqual(len(body), 4096)
         answer = json.loads(body)
@@ -140,6 +142,10 @@ class Handler(unittest.TestCase):
     def test_a_rollback_succeeds_without_the_admin_function(self) -> None:
         self.aws.stack_status = "UPDATE_ROLLBACK_IN_PROGRESS"
         self.assertRegex(self.deploy("Update"), "^SUCCESS")
+
+    def test_the_properties_of_release_0_12_name_no_version(self) -> None:
+        self.aws.stack_status = "UPDATE_IN_PROGRESS"
+        self.assertRegex(self.deploy("Update", READY, has_version=False), "^SUCCESS")
 
     def test_nothing_is_migrated_if_a_rollback_cannot_be_ruled_out(self) -> None:
         self.aws.stack_status = None
