@@ -430,6 +430,11 @@ pub const RUN_FAILURES: &[Row] = &[
         advice: "correct what the error names, and deploy again",
     },
     Row {
+        codes: "other_release",
+        meaning: "a deploy expects another schema version than the admin function's code has",
+        advice: "deploy the zips and the template of one release",
+    },
+    Row {
         codes: "settings usage",
         meaning: "a setting or command is invalid",
         advice: "correct the value that the error names",
