@@ -111,7 +111,8 @@ pub struct VisitReport {
     pub is_recorded: bool,
     /// Whether it failed because the database is read-only.
     pub is_read_only: bool,
-    /// The dead messages that wait for an operator, if it has counted them.
+    /// The dead messages that wait for an operator, if it has tried to count them. A failed count
+    /// gives 1.
     pub n_dead_waiting: Option<u64>,
 }
 
@@ -200,7 +201,8 @@ impl<P: Publish + Clone> Visitor<P> {
             let log = |error: &outbox_store::Error| {
                 tracing::warn!(error.r#type = error.code(), "could not count the dead messages");
             };
-            visited.n_dead_waiting = counted.inspect_err(log).ok();
+            // The alarm takes a missing value for 0, so a failed count must say that one may wait.
+            visited.n_dead_waiting = Some(counted.inspect_err(log).unwrap_or(1));
         }
 
         store.finish_cancels(self.time_left(&options).min(TIME_TO_CANCEL)).await;

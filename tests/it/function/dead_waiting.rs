@@ -66,3 +66,19 @@ async fn a_sweep_adds_up_those_of_idle_sources() {
     relay.invoke(&json!({}), MINUTE).await.unwrap();
     assert_eq!(of_each_run(&relay).await, [Some(5)]);
 }
+
+/// Of an idle source's queries, only the count needs the function `lead`.
+#[tokio::test]
+async fn a_failed_count_reports_one_for_each_source_until_a_count_succeeds() {
+    let (db, endpoint) = (tenants(&["acme", "globex"]).await, Endpoint::start());
+    let url = db.url_as("outbox_relay").await;
+    let relay = Function::start(for_sources("relay", &url, &endpoint, None)).await;
+    for change in [
+        "REVOKE EXECUTE ON FUNCTION pg_catalog.lead(anyelement) FROM PUBLIC",
+        "GRANT EXECUTE ON FUNCTION pg_catalog.lead(anyelement) TO PUBLIC",
+    ] {
+        db.run(change).await;
+        relay.invoke(&json!({}), MINUTE).await.unwrap();
+    }
+    assert_eq!(of_each_run(&relay).await, [Some(2), None]);
+}
