@@ -138,6 +138,9 @@ def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
         stage.wait_for("outbox_destinations_reloads_total == 1")
         sql(database_url, MESSAGES)
         stage.wait_for("outbox_published_messages_total == 20 and outbox_dead_messages_total == 1 and outbox_purges_total == 1")
+        # Dead messages are counted when a run ends. That takes a minute, unless the destinations change.
+        destinations.write_text(json.dumps({"orders": {"target": queue_url, "max_age": "1h"}}))
+        stage.wait_for("outbox_destinations_reloads_total == 2 and outbox_dead_waiting == 1")
         stage.wait_for("outbox_unknown_destinations == 200")
         yield stage
 
@@ -169,10 +172,11 @@ def test_a_scrape_makes_no_query(stage: Stage) -> None:
 
 
 def test_prometheus_evaluates_every_rule_and_only_the_dead_message_and_the_pause_fire(stage: Stage) -> None:
-    stage.wait_for('ALERTS{alertname="OutboxDeadMessages", alertstate="firing"}')
+    for name in ["OutboxDeadMessages", "OutboxDeadWaiting"]:
+        stage.wait_for(f'ALERTS{{alertname="{name}", alertstate="firing", job="outbox"}}')
     [group] = json.loads(get(f"{stage.prometheus}/api/v1/rules"))["data"]["groups"]
     assert [rule["name"] for rule in group["rules"] if rule["health"] == "err"] == []
-    stage.wait_for('count(ALERTS) == 2 and count(ALERTS{alertname="OutboxLongPause", job="many"})')
+    stage.wait_for('count(ALERTS) == 3 and count(ALERTS{alertname="OutboxLongPause", job="many"})')
 
 
 def test_an_alert_names_its_source_and_none_with_a_single_outbox(stage: Stage) -> None:
@@ -180,7 +184,7 @@ def test_an_alert_names_its_source_and_none_with_a_single_outbox(stage: Stage) -
         alerts = json.loads(get(f"{stage.prometheus}/api/v1/alerts"))["data"]["alerts"]
         return {alert["labels"]["alertname"]: alert["annotations"].get("sources", "").split() for alert in alerts}
 
-    eventually("the names", lambda: named() == {"OutboxLongPause": ["acme"], "OutboxDeadMessages": []})
+    eventually("the names", lambda: named() == {"OutboxLongPause": ["acme"], "OutboxDeadMessages": [], "OutboxDeadWaiting": []})
 
 
 def test_every_query_of_the_dashboard_finds_data(stage: Stage) -> None:
