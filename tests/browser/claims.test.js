@@ -19,6 +19,17 @@ async function consoleWith(t, sql) {
   return { shop, ada };
 }
 
+test("more expired messages than a redrive follows don't hide one that died again", async (t) => {
+  const expired = { ...DEAD, dead_reason: "'expired'", last_error_code: "'expired'" };
+  const { shop, ada } = await consoleWith(t, enqueued("orders", 1, DEAD) + enqueued("codes", 10_000, expired));
+  await ada.follows("Dead letters");
+  await ada.presses("Redrive all dead letters");
+  await ada.confirms("Redrive", "routed");
+  await ada.sees(/^0 sent1 still waiting/);
+  shop.sql("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', last_error_code = 'no_route' WHERE id = 1");
+  await ada.sees(/^1 dead again \(no_route\)0 sent$/);
+});
+
 test("an unknown destination needs a tick, however often the button is pressed", async (t) => {
   const { shop, ada } = await consoleWith(t, enqueued("orders", 5, DEAD));
   await ada.follows("Dead letters");

@@ -93,8 +93,8 @@ function Action({ verb, what, selected, isLarge, destination }) {
     begin();
     const request = { ...asCounted, counted: preview?.counted, ...terms, ...limits, rate: rate && Number(rate) };
     const outcome = await send(command, request, UNANSWERED);
-    const { redriven: nRedriven, skipped, already_there, expired, pause } = outcome;
-    const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) + (expired ?? 0) } : undefined;
+    const { redriven: nRedriven, skipped, already_there, pause } = outcome;
+    const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) } : undefined;
     // The pause may be newer than the status that the dialog showed.
     const stays = command === "pause" ? "It was already paused" : "It is still paused";
     const details = [

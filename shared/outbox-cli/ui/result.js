@@ -10,7 +10,7 @@ const MAX_REQUESTS = 10;
 
 const MAX_BARS = 3;
 
-/** The first dead messages of a selection. A failed search must not prevent the redrive.
+/** The first dead messages that a redrive of this selection takes. A failed search must not prevent the redrive.
  * @param {Selected} selected @param {string} [counted] The count's cutoff, which starts with its time in microseconds. */
 export async function deadIds({ ids, all, pending, ...filters }, counted) {
   if (ids) return ids;
@@ -18,11 +18,13 @@ export async function deadIds({ ids, all, pending, ...filters }, counted) {
   /** @type {number[]} */
   const found = [];
   const filter = { ...filters, status: "dead", oldest_first: true, limit: IDS_PER_REQUEST };
+  /** It skips expired messages, unless they are named. @param {Item} message */
+  const isTaken = (message) => filters.code || filters.message_id || message.last_error_code !== "expired";
   /** @type {number | undefined} */
   let after;
   for (let n = 0; n < MAX_REQUESTS; n++) {
     const page = await send("search", { ...filter, after }).catch(() => null);
-    found.push(...(page?.messages ?? []).map((message) => message.id));
+    found.push(...(page?.messages ?? []).filter(isTaken).map((message) => message.id));
     if (!page?.next) break;
     after = page.next;
   }
