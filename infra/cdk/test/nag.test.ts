@@ -8,7 +8,7 @@ import { DatabaseInstance, DatabaseInstanceEngine } from 'aws-cdk-lib/aws-rds';
 import { AwsSolutionsChecks } from 'cdk-nag';
 import { AwsSolutionsChecks as Version2 } from 'cdk-nag-2';
 import { OutboxRelay } from '../lib';
-import { CASES, LEAST, stackOf, TENANTS } from './support/cases';
+import { CASES, LEAST, LOGINS, stackOf, TENANTS } from './support/cases';
 
 /** What each version reports about the construct's resources, as errors or warnings. */
 function findings(outbox: OutboxRelay): { version2: string[]; version3: string[] } {
@@ -35,7 +35,7 @@ test('cdk-nag finds nothing with a database of the app, whose port is a token', 
   const vpc = new Vpc(stack, 'Vpc');
   const database = new DatabaseInstance(stack, 'Db', { engine: DatabaseInstanceEngine.POSTGRES, vpc, iamAuthentication: true });
   const props = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', alarmTopicArn: 'none', database, migrateInDeploy: true };
-  assert.deepEqual(findings(new OutboxRelay(stack, 'Outbox', props)), NONE);
+  assert.deepEqual(findings(new OutboxRelay(stack, 'Outbox', { ...props, ...LOGINS })), NONE);
 });
 
 test("the user's own wildcards are still reported", () => {

@@ -8,6 +8,7 @@ use super::{Limit, Parameter, Parameters, SOURCE};
 
 const HEAD: &str =
     "# A first plan needs zips, database_host, database_name, destinations, alarm_topic_arn and, for a VPC, subnet_ids.
+# With IAM, it also needs relay_database_user and admin_database_user.
 # Apart from zips and tags, these are the SAM template's parameters in snake case.";
 
 pub(crate) fn variables(parameters: &Parameters) -> anyhow::Result<String> {
