@@ -13,9 +13,10 @@ use folders::ArchiveFolder;
 pub(crate) use folders::{is_whole_archive, named_folder};
 use outbox_archive::StoredObject;
 use outbox_ops::{ArchivedLine, Failure, Moment, ReplaySelection};
+use outbox_runtime::advice::for_a_shell;
 use outbox_store::Identity;
 
-use super::{ReadAhead, Whose, lines, whose};
+use super::{ReadAhead, Whose, is_among, lines, whose};
 use crate::output::messages;
 
 /// Above this, the objects that are needed last are closed, and read again when their turn comes.
@@ -97,6 +98,74 @@ impl Merge {
             objects,
             open_bytes: 0,
         })
+    }
+
+    /// Refuses a replay with the table that would lack archived messages. `needed` is from the dry
+    /// run's first step. Call it before [`Self::next`].
+    pub(crate) async fn check_whole(
+        &mut self,
+        needed: BTreeMap<String, String>,
+    ) -> Result<(), Failure> {
+        // A former folder may have been emptied on purpose, which matters only if the range asks for it.
+        let may_be_empty = self.selection.earliest_sent_ms().is_none()
+            && self.folders.iter().any(|folder| !folder.is_empty);
+        for (address, problem) in needed {
+            let folder = self.folders.iter().find(|folder| folder.address == address);
+            if folder.is_none_or(|folder| folder.is_empty && !may_be_empty) {
+                return Err(Failure::problem(problem));
+            }
+        }
+
+        // A source that has its own folder may be a clone, which has only taken over a name.
+        if self.source.is_some() && !self.identity.archives.is_empty() {
+            return Ok(());
+        }
+        let found = self.find_in_past(&[Whose::Unsure]).await.map_err(Failure::problem)?;
+        let Some(address) = found else { return Ok(()) };
+        Err(Failure::problem(format!(
+            "this replay would lack messages that were archived before this database was copied. If \
+             it replaces the original, replay the archive first, with --archive {} --other-outboxes. \
+             Then replay the table, without --archive",
+            for_a_shell(&address)
+        )))
+    }
+
+    /// The first folder with a selected line of these kinds, from this outbox or from one that it
+    /// was copied from. Call it before [`Self::next`].
+    pub(crate) async fn find_in_past(&mut self, kinds: &[Whose]) -> Result<Option<String>, String> {
+        let (identity, source) = (&self.identity, self.source.as_deref());
+        let with_own = kinds.contains(&Whose::Own);
+        let mut candidates = Vec::new();
+        for Input { folder, object, .. } in self.objects.values() {
+            let folder = &self.folders[*folder];
+            let (is_own, is_originals) = match object.outbox {
+                Some(id) => (id == identity.id, identity.unsure_ids.contains(&id)),
+                None => (
+                    is_among(&folder.address, &identity.archives),
+                    is_among(&folder.address, &identity.unsure_archives),
+                ),
+            };
+            if is_originals || (with_own && is_own) {
+                candidates.push((folder, object));
+            }
+        }
+
+        let mut reader = ReadAhead::default();
+        for (folder, object) in &candidates {
+            reader.plan(&folder.archive, object, None);
+        }
+        for (ArchiveFolder { address, archive, .. }, object) in candidates {
+            let contents = reader.read(archive, object, None).await?;
+            let contents = contents.ok_or_else(|| archive.missing(object))?;
+            for (_, line) in lines(archive, object, &contents)? {
+                if line.is_selected(&self.selection.messages)
+                    && kinds.contains(&whose(identity, source, address, object, &line))
+                {
+                    return Ok(Some(address.clone()));
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Which other folders it reads, and what it has left out so far.

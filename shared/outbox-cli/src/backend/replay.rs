@@ -104,6 +104,9 @@ impl Backend {
             let mut merge =
                 Box::pin(Merge::open(&preview.selection, identity, self.source(), after_id))
                     .await?;
+            if replay.with_table && preview.earlier.is_none() {
+                Box::pin(merge.check_whole(std::mem::take(&mut preview.needed_archives))).await?;
+            }
             while let lines @ [_, ..] = &mut *merge.next().await? {
                 for line in lines {
                     let key = ReplayPreview::key(line.id, line.message_id);
@@ -143,16 +146,16 @@ impl Backend {
     ) -> Result<Replayed, Failure> {
         let replay = &self.in_own_archive(replay).await?;
         // A wrong address or a missing right must not leave a replay that can never finish.
-        if replay.archive.is_some() {
-            let whole = ReplaySelection {
-                archive: replay.archive.clone(),
-                other_outboxes: replay.other_outboxes,
-                ..ReplaySelection::default()
-            };
-            self.merge(&whole, BEFORE_FIRST_ID).await?;
+        if let Some(address) = &replay.archive {
+            location(address)?;
+            let first_step = Replay { dry_run: true, counted: None, ..replay.clone() };
+            let (mut preview, _): (ReplayPreview, _) =
+                self.step(Request::Replay(first_step.into()), actor).await?;
+            let mut merge = self.merge(&preview.selection, BEFORE_FIRST_ID).await?;
+            if replay.with_table && preview.earlier.is_none() {
+                Box::pin(merge.check_whole(std::mem::take(&mut preview.needed_archives))).await?;
+            }
             if replay.ids == Some(ReplayIds::Same) {
-                let first_step = Replay { dry_run: true, counted: None, ..replay.clone() };
-                let (preview, _) = self.step(Request::Replay(first_step.into()), actor).await?;
                 Box::pin(self.refuse_renamed(&preview)).await?;
             }
         }

@@ -57,6 +57,11 @@ pub struct ReplayPreview {
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub table_keys: Vec<u64>,
+    /// For a new replay of the archive and the table: the archives that hold part of its range,
+    /// each with the problem if the program doesn't find it.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub needed_archives: BTreeMap<String, String>,
     /// Set while the counts are incomplete. Send this reply back as `counted`.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -133,7 +138,12 @@ impl Replay {
         if earlier.is_none() {
             notes.extend(refusals::check(&plan, &identity, store).await?);
         }
+        let mut needed_archives = BTreeMap::new();
         if plan.table_ids.is_some() {
+            if earlier.is_none() {
+                needed_archives =
+                    refusals::needed_archives(&plan.selection, &identity, store).await?;
+            }
             notes.extend(self.table_was_replayed(store).await?);
         }
         notes.extend(self.selection.day_left_out());
@@ -150,6 +160,7 @@ impl Replay {
             sent_by_ms: plan.started_ms,
             last_id: None,
             table_keys: Vec::new(),
+            needed_archives,
             rest: plan.table_range().map(|_| Rest { plan, wait_ms: 0 }),
         })
     }

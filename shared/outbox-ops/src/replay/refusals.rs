@@ -1,6 +1,7 @@
 //! The replays that would succeed with a wrong result. They are refused before they start, and in
 //! their dry run.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use outbox_runtime::advice::for_a_shell;
@@ -91,6 +92,36 @@ pub(super) async fn reaches_archive(
         time(*until_ms),
         time(until_ms + 1)
     )))
+}
+
+/// The recorded archives that hold part of the range, each with what to tell the operator if the
+/// program doesn't find it. One that may be another outbox's counts only for a range with a start.
+pub(super) async fn needed_archives(
+    selection: &ReplaySelection,
+    identity: &Identity,
+    store: &Store,
+) -> Result<BTreeMap<String, String>, Error> {
+    let start_ms = selection.earliest_sent_ms();
+    let mut needed = BTreeMap::new();
+    for ArchiveState { address, until_ms, .. } in ArchiveState::list(store, identity).await? {
+        let Some(until_ms) = until_ms else { continue };
+        let is_own = identity.archives.contains(&address);
+        if start_ms.map_or(is_own, |start_ms| start_ms <= until_ms) {
+            let advice = if is_own {
+                "Name that archive, and check that it has its objects"
+            } else {
+                "If this database replaces the one that wrote them, replay those first: name that archive, and add --other-outboxes"
+            };
+            let problem = format!(
+                "this replay would lack the messages that were sent until {} and archived at \
+                 {address}. {advice}. To replay only the later ones, use --sent-since {}",
+                time(until_ms),
+                time(until_ms + 1)
+            );
+            needed.insert(address, problem);
+        }
+    }
+    Ok(needed)
 }
 
 /// Whether the plan selects any message of the table.

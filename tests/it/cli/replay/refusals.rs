@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::archive::purge_after;
 use super::{copies, n_copies, operator, replay, run, sent};
+use crate::schema::upgrade::{dump, run_psql};
 
 #[tokio::test]
 async fn a_range_that_starts_among_archived_messages_is_refused_and_both_ways_on_work() {
@@ -54,6 +55,53 @@ async fn a_replay_whose_messages_are_archived_while_it_starts_is_cancelled() {
     );
     assert!(ended.code == Some(2) && ended.output.contains("--archive"), "{}", ended.output);
     assert!(db.value::<bool>("SELECT is_cancelled FROM outbox.replay").await);
+}
+
+async fn assert_lacks(db: &Database, args: &str) {
+    for how in ["--dry-run", "--yes"] {
+        let ended = run(db, &format!("replay {how} --reason bug --ids new {args}")).await;
+        let is_refused = ended.code == Some(1) && ended.output.contains("would lack");
+        assert!(is_refused, "{how} {args}: {}", ended.output);
+    }
+    assert_eq!(n_copies(db).await, 0);
+}
+
+#[tokio::test]
+async fn a_merged_replay_is_refused_if_a_recorded_archive_is_empty_missing_or_left_out() {
+    let (db, bucket, empty) = tokio::join!(Database::fresh(), Bucket::create(), Bucket::create());
+    sent(&db, 2).await;
+    purge_after(&db, &bucket, 0).await;
+    send_now(&db, "orders").await;
+    let (used, empty) = (bucket.archive_url(), empty.archive_url());
+    db.run(&format!("UPDATE outbox.place SET address = '{empty}' WHERE kind = 'archive'")).await;
+    for filter in ["--since 1day", "--destination orders"] {
+        for named in [&empty, &used] {
+            assert_lacks(&db, &format!("{filter} --archive {named}")).await;
+        }
+    }
+
+    db.run(&format!(
+        "UPDATE outbox.place SET address = 's3://no-such-bucket-here/outbox' WHERE kind = 'archive';
+         SELECT outbox.record_place('archive', '{used}')"
+    ))
+    .await;
+    assert_lacks(&db, &format!("--since 1day --archive {used}")).await;
+    replay(&db, &format!("--ids new --sent-since 30m --archive {used}")).await;
+    assert_eq!(copies(&db).await, "orders");
+}
+
+#[tokio::test]
+async fn a_restored_copy_does_not_take_its_table_for_the_whole_history() {
+    let (db, copy, bucket) = tokio::join!(Database::fresh(), Database::empty(), Bucket::create());
+    sent(&db, 2).await;
+    purge_after(&db, &bucket, 0).await;
+    send_now(&db, "orders").await;
+    run_psql(&copy.url(), &dump(&db, &[]).await, &[]).await.unwrap();
+    let args = format!("--destination orders --archive {}", bucket.archive_url());
+    assert_lacks(&copy, &args).await;
+    replay(&copy, &format!("--ids new {args} --other-outboxes")).await;
+    replay(&copy, "--ids new --destination orders").await;
+    assert_eq!(copies(&copy).await, "1 2 orders");
 }
 
 fn sources(name: &str) -> String {

@@ -17,6 +17,8 @@ pub(super) struct ArchiveFolder {
     pub(super) address: String,
     pub(super) archive: Archive,
     pub(super) objects: Vec<StoredObject>,
+    /// Whether it was listed as empty. The merge takes the objects away.
+    pub(super) is_empty: bool,
 }
 
 /// The address that the operator means. An archive that sources share leads to the source's folder
@@ -60,7 +62,12 @@ pub(super) async fn list(
         let address = location.to_string();
         let archive = Archive::new(&aws, location);
         let objects = archive.list().await?;
-        Ok::<_, ListError>(ArchiveFolder { address, archive, objects })
+        Ok::<_, ListError>(ArchiveFolder {
+            address,
+            archive,
+            is_empty: objects.is_empty(),
+            objects,
+        })
     };
     let failure = |error: ListError| Failure::problem(error.to_string());
 
@@ -98,7 +105,7 @@ pub(super) async fn list(
              --other-outboxes."
         )
     }));
-    if folders.iter().all(|folder| folder.objects.is_empty()) {
+    if folders.iter().all(|folder| folder.is_empty) {
         // The address is right, and the table may have every message.
         if reads_all && days.is_empty() {
             notes.push(format!("The archive {named} has no objects."));
