@@ -1055,6 +1055,9 @@ COMMENT ON FUNCTION outbox.keep_targets IS 'Compares a relay''s targets with the
 UPDATE outbox.destination SET kept_target = NULL, refused_target = NULL, lacks_relay = false
 WHERE kept_target IS NOT NULL AND outbox.target_account(kept_target) IS NULL;
 
+-- begin sql/schema/erase.sql finish_erasure
+-- end sql/schema/erase.sql
+
 -- begin sql/schema/archive.sql
 -- What the purge has archived. A replay reads it to know whether the table still has its whole range.
 

@@ -149,7 +149,8 @@ AS $function$
 BEGIN
     UPDATE outbox.audit AS a SET selection = a.selection - 'unfinished'
     FROM (
-        SELECT o.id, o.selection, o.selection - '{operation,unfinished,is_destination_unknown,ids,message_id,messages,message_type,since_ms,until_ms}'::text[] AS exact
+        SELECT o.id, o.selection,
+               o.selection - '{operation,unfinished,judges_replays,is_destination_unknown,ids,message_id,messages,message_type,since_ms,until_ms}'::text[] AS exact
         FROM outbox.audit AS o
         WHERE o.action = 'erase' AND o.selection -> 'unfinished' IS NOT NULL AND o.selection ->> 'operation' = operation::text
         ORDER BY o.id
@@ -160,6 +161,7 @@ BEGIN
       AND (finished.selection -> 'message_type' IS NULL OR finished.selection -> 'message_type' @> (a.selection -> 'message_type'))
       AND (finished.selection -> 'since_ms' IS NULL OR finished.selection -> 'since_ms' <= a.selection -> 'since_ms')
       AND (finished.selection -> 'until_ms' IS NULL OR finished.selection -> 'until_ms' >= a.selection -> 'until_ms')
+      AND (finished.selection -> 'messages' IS NULL OR finished.selection -> 'judges_replays' IS NOT NULL OR a.selection -> 'judges_replays' IS NULL)
       AND (finished.selection -> 'messages' IS NULL OR a.selection -> 'messages' IS NOT NULL AND NOT EXISTS (
           SELECT FROM jsonb_array_elements(a.selection -> 'messages') AS named
           WHERE named - 'destination' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages') - 'destination')

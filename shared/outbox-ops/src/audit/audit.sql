@@ -38,7 +38,7 @@ page AS MATERIALIZED (
 )
 SELECT a.id,
        (extract(epoch FROM a.acted_at) * 1000)::bigint AS acted_ms,
-       a.actor, a.db_user, a.action, a.selection - 'messages' AS selection, entry.n_messages, a.reason,
+       a.actor, a.db_user, a.action, a.selection - 'messages' - 'judges_replays' AS selection, entry.n_messages, a.reason,
        (SELECT next FROM page) AS next
 FROM entry
 CROSS JOIN LATERAL (SELECT * FROM outbox.audit WHERE id = entry.id LIMIT 1) AS a

@@ -29,7 +29,8 @@ erasure AS MATERIALIZED (
     SELECT a.id, a.acted_at, a.selection, sought.*,
            a.selection ->> 'operation' NOT IN (
                SELECT selection ->> 'operation' FROM outbox.audit WHERE action = 'erase' AND selection -> 'unfinished' IS NOT NULL
-           ) AS is_finished
+           ) AS is_finished,
+           a.selection ? 'judges_replays' AS judges_replays
     FROM outbox.audit AS a
     CROSS JOIN LATERAL jsonb_to_record(a.selection) AS sought (
         destination text, message_group_sha256 text, correlation_id_sha256 text, message_type jsonb, messages jsonb,
@@ -106,10 +107,10 @@ WHERE (
     ) IS NOT FALSE
   AND (NOT o.is_known OR (digest.message_group IS NULL OR digest.message_group = o.message_group)
                          AND (digest.correlation_id IS NULL OR digest.correlation_id = o.correlation_id))
-  -- An erasure of this message has kept later replays from it. If that erasure is finished, the earlier ones are settled too.
+  -- An erasure of this message has kept later replays from it. If it has judged the earlier ones and is finished, they are settled too.
   AND NOT EXISTS (
       SELECT FROM erasure AS e
-      WHERE (e.id < r.id OR e.is_finished) AND (e.acted_at >= o.created_at) IS NOT FALSE
+      WHERE (e.id < r.id OR e.is_finished AND e.judges_replays) AND (e.acted_at >= o.created_at) IS NOT FALSE
         AND (e.messages @> jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', NULL))
              OR e.messages @> jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'id', o.id)))
         AND (e.destination IS NULL OR e.id < r.id AND e.destination = o.destination OR e.is_finished AND e.destination = given.destination)

@@ -111,3 +111,22 @@ async fn without_an_archive_a_purged_originals_replay_counts_only_while_it_has_c
     db.run("DELETE FROM outbox.message WHERE replay_id IS NOT NULL").await;
     reply(&db, ERASE, 0).await;
 }
+
+#[tokio::test]
+async fn an_erasure_of_an_earlier_release_settles_no_replay_and_a_new_one_finishes_it() {
+    for unfinished in ["", r#", "unfinished": {}"#] {
+        let db = two_customers().await;
+        replay(&db, "--group ada").await;
+        let id = "00000000-0000-0000-0000-000000000001";
+        db.run(&format!(
+            r#"SELECT outbox.erase('{{}}', 'ada', '{{"operation": "old", "message_id": "{id}"{unfinished},
+                   "messages": [{{"message_id": "{id}", "id": null, "destination": null, "is_copy": false}}]}}', 'request');
+               DELETE FROM outbox.message WHERE id = 1"#
+        ))
+        .await;
+        reply(&db, ERASE, 1).await;
+        reply(&db, "erase --yes --reason request --group ada", 0).await;
+        reply(&db, ERASE, 0).await;
+        assert_eq!(statement::run(&db, "unfinished_erasures", "").await.len(), 0);
+    }
+}
