@@ -5,6 +5,7 @@
 --   $3 jsonb  the erasure's other filters, as sought.rs records them, with message_group and correlation_id
 -- Returns a row for each replay and message, unless a finished erasure has covered that copy. original is what a later erasure needs to
 -- judge again. It is NULL if the message was found nowhere, and so are the columns that only the message could give.
+-- A message id may also have had a row in another destination, which a purge has deleted without an archive. That counts as found nowhere.
 -- It selects as show/replays_of.sql does, except that an unknown value matches every filter.
 -- Uses message_pkey and message_identity_idx.
 WITH named AS MATERIALIZED (
@@ -18,7 +19,7 @@ given AS MATERIALIZED (
     )
 ),
 replay AS MATERIALIZED (
-    SELECT a.id, a.selection, r.position, (r.plan ->> 'after_id')::bigint AS after_id, coalesce(r.stepped_at, a.acted_at) AS stepped_at,
+    SELECT a.id, a.acted_at, a.selection, r.position, (r.plan ->> 'after_id')::bigint AS after_id, coalesce(r.stepped_at, a.acted_at) AS stepped_at,
            -- A replay that goes on after an interruption also finds what was archived meanwhile.
            CASE WHEN a.selection ? 'archive' THEN coalesce(r.stepped_at, 'infinity') ELSE a.acted_at END AS sent_by
     FROM outbox.audit AS a
@@ -37,6 +38,11 @@ erasure AS MATERIALIZED (
         since_ms bigint, until_ms bigint
     )
     WHERE a.action = 'erase' AND a.n_messages = 0 AND a.selection ? 'operation'
+),
+unarchived AS MATERIALIZED (
+    SELECT max(ended_at) AS purged_at, max(ended_at - (report ->> 'retention_seconds')::bigint * interval '1 second') AS sent_until
+    FROM outbox.run
+    WHERE function = 'purge' AND report ->> 'archive' IS NULL AND report ->> 'retention_seconds' IS NOT NULL
 ),
 seen AS MATERIALIZED (
     SELECT m.*, true AS is_in_table
@@ -73,7 +79,7 @@ original AS MATERIALIZED (
     UNION ALL
     SELECT false, false, n.id, NULL, n.message_id, n.destination, NULL, NULL, NULL, NULL, NULL
     FROM named AS n
-    WHERE NOT EXISTS (SELECT FROM seen AS s WHERE coalesce(n.id, s.id) = s.id)
+    WHERE NOT EXISTS (SELECT FROM seen AS s WHERE s.id = n.id)
 )
 SELECT r.id AS replay_id, o.id, o.is_in_table, copy.destination, o.message_type, copy.created_ms,
        CASE WHEN o.is_known THEN to_jsonb(o) - 'is_known' - 'is_in_table' END AS original
@@ -105,6 +111,10 @@ WHERE (
         AND copy.created_ms >= given.since_ms AND copy.created_ms <= given.until_ms
         AND o.message_group = 'erased:' || given.message_group_sha256 AND o.correlation_id = 'erased:' || given.correlation_id_sha256
     ) IS NOT FALSE
+  -- A purged row was enqueued about when those were that are left, and had another destination.
+  AND (o.id IS NOT NULL OR NOT EXISTS (SELECT FROM seen) OR EXISTS (
+      SELECT FROM seen AS s, unarchived AS u WHERE u.purged_at >= r.acted_at AND s.created_at <= least(u.sent_until, r.sent_by)
+  ) AND NOT EXISTS (SELECT FROM seen AS s WHERE s.replay_id IS NULL AND s.destination = wanted.destination))
   AND (NOT o.is_known OR (digest.message_group IS NULL OR digest.message_group = o.message_group)
                          AND (digest.correlation_id IS NULL OR digest.correlation_id = o.correlation_id))
   -- An erasure of this message has kept later replays from it. If it has judged the earlier ones and is finished, they are settled too.

@@ -1,10 +1,10 @@
 //! An erasure by id, after a replay with new ids. Such a copy doesn't name its original.
 
-use outbox_tests::{Bucket, Database};
+use outbox_tests::{Bucket, Database, Process};
 
 use super::{SECRET, n_versions_with, tables_with};
 use crate::cli::replay::archive::{purge, purge_after};
-use crate::cli::replay::{reply, run};
+use crate::cli::replay::{operator, reply, run};
 use crate::database::statement;
 
 const ERASE: &str =
@@ -128,5 +128,25 @@ async fn an_erasure_of_an_earlier_release_settles_no_replay_and_a_new_one_finish
         reply(&db, "erase --yes --reason request --group ada", 0).await;
         reply(&db, ERASE, 0).await;
         assert_eq!(statement::run(&db, "unfinished_erasures", "").await.len(), 0);
+    }
+}
+
+#[tokio::test]
+async fn a_row_in_another_destination_does_not_hide_the_copy_of_a_purged_original() {
+    for (filter, code) in [("--destination orders", 1), ("--since 30days", 1), ("2", 0)] {
+        let db = two_customers().await;
+        replay(&db, filter).await;
+        db.run(
+            "INSERT INTO outbox.message (message_id, destination, message_type, payload, created_at, dispatched_at)
+             SELECT message_id, 'mail', 'other', 'text', created_at + interval '1 second', now() FROM outbox.message WHERE id = 1",
+        )
+        .await;
+        if code == 1 {
+            let mut purge = operator(&db, "purge").await;
+            purge.env("OUTBOX_RETENTION_HOURS", "216");
+            let ended = Process::start(purge).ended().await;
+            assert_eq!(ended.code, Some(0), "{}", ended.output);
+        }
+        reply(&db, ERASE, code).await;
     }
 }
