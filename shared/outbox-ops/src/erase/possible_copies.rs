@@ -94,16 +94,17 @@ impl Erase {
 impl PossibleCopy {
     fn in_words(&self) -> String {
         let start = format!("replay {} may have made a copy with a new message id", self.replay_id);
-        let (Some(destination), Some(message_type), Some(created_ms)) =
-            (&self.destination, &self.message_type, self.created_ms)
-        else {
+        let (Some(message_type), Some(created_ms)) = (&self.message_type, self.created_ms) else {
             return format!(
                 "{start}, and the original is gone. Check the id. Erase the copy by its group, or \
                  by type and time, and then mark this erasure as finished \
                  (docs/operating/erasure.md#if-it-exits-1)"
             );
         };
-        let erase = Command::new("erase").option("destination", destination);
+        let mut erase = Command::new("erase");
+        if let Some(destination) = &self.destination {
+            erase = erase.option("destination", destination);
+        }
         let erase = erase.option("type", message_type);
         let erase = erase.option("since", time(created_ms)).option("until", time(created_ms));
         format!(

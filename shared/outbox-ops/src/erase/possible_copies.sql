@@ -5,6 +5,7 @@
 --   $3 jsonb  the erasure's other filters, as sought.rs records them, with message_group and correlation_id
 -- Returns a row for each replay and message, unless a finished erasure has covered that copy. original is what a later erasure needs to
 -- judge again. It is NULL if the message was found nowhere, and so are the columns that only the message could give.
+-- destination is also NULL if a reroute followed the replay, because that may have moved the copy.
 -- A message id may also have had a row in another destination, which a purge has deleted without an archive. That counts as found nowhere.
 -- It selects as show/replays_of.sql does, except that an unknown value matches every filter.
 -- Uses message_pkey and message_identity_idx.
@@ -25,6 +26,9 @@ replay AS MATERIALIZED (
     FROM outbox.audit AS a
     LEFT JOIN LATERAL (SELECT * FROM outbox.replay WHERE id = a.id LIMIT 1) AS r ON true
     WHERE a.changed_ids IS NULL AND a.action = 'replay' AND a.n_messages > 0 AND a.selection ->> 'ids' = 'new'
+),
+reroute AS MATERIALIZED (
+    SELECT id FROM outbox.audit WHERE action = 'reroute' AND id > (SELECT min(id) FROM replay)
 ),
 erasure AS MATERIALIZED (
     SELECT a.id, a.acted_at, a.selection, sought.*,
@@ -97,8 +101,9 @@ CROSS JOIN LATERAL (
 CROSS JOIN original AS o
 CROSS JOIN given
 CROSS JOIN LATERAL (
-    SELECT coalesce(wanted."to", o.destination, wanted.destination) AS destination,
+    SELECT first.destination AS first_destination, CASE WHEN first.reroute_id IS NULL THEN first.destination END AS destination, first.reroute_id,
            CASE WHEN isfinite(o.created_at) THEN floor(extract(epoch FROM o.created_at) * 1000)::bigint END AS created_ms
+    FROM (SELECT coalesce(wanted."to", o.destination, wanted.destination) AS destination, min(id) AS reroute_id FROM reroute WHERE id > r.id) AS first
 ) AS copy
 -- A comparison is NULL if the replay or the erasure lacks that filter, or the value is unknown.
 WHERE (
@@ -134,7 +139,7 @@ WHERE (
   AND NOT EXISTS (
       SELECT FROM erasure AS e
       WHERE e.is_finished AND NOT e.selection ?| ARRAY['ids', 'message_id'] AND e.acted_at >= coalesce(o.created_at, r.stepped_at)
-        AND (e.destination IS NULL OR e.destination = copy.destination AND e.acted_at >= r.stepped_at)
+        AND (e.destination IS NULL OR e.destination = copy.first_destination AND e.acted_at >= r.stepped_at AND (e.id < copy.reroute_id) IS NOT FALSE)
         AND (e.message_group_sha256 IS NULL OR 'erased:' || e.message_group_sha256 = coalesce(o.message_group, digest.message_group))
         AND (e.correlation_id_sha256 IS NULL OR 'erased:' || e.correlation_id_sha256 = coalesce(o.correlation_id, digest.correlation_id))
         AND (e.message_type IS NULL OR e.message_type ? o.message_type)

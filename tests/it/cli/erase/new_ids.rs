@@ -150,3 +150,22 @@ async fn a_row_in_another_destination_does_not_hide_the_copy_of_a_purged_origina
         reply(&db, ERASE, code).await;
     }
 }
+
+#[tokio::test]
+async fn its_advice_finds_a_copy_that_was_rerouted() {
+    let (db, bucket) = tokio::join!(two_customers(), Bucket::create());
+    reply(&db, "replay --yes --reason bug --ids new 1", 0).await;
+    reply(&db, "redrive 3 --pending --to billing --reason r --yes", 0).await;
+    db.run(SEND_ALL).await;
+    purge(&db, &bucket).await;
+    db.run("SELECT outbox.enqueue('orders', 't1', 'later')").await;
+
+    let first = reply(&db, ERASE, 1).await;
+    let advice = first["left"][0].as_str().unwrap().split_once(": outbox ").unwrap().1;
+    let advice = advice.split_once(" --reason").unwrap().0;
+    reply(&db, &format!("{advice} --destination orders --yes --reason request"), 0).await;
+    reply(&db, ERASE, 1).await;
+    reply(&db, &format!("{advice} --yes --reason request"), 0).await;
+    reply(&db, ERASE, 0).await;
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
+}
