@@ -167,11 +167,15 @@ impl Backend {
     ) -> Result<Option<Reply>, Failure> {
         Ok(Some(match request {
             Request::Replay(replay) if replay.dry_run => {
-                Reply::new(&self.preview_replay(replay, actor, &|_| {}).await?)
+                Reply::new(&Box::pin(self.preview_replay(replay, actor, &|_| {})).await?)
             }
             Request::Replay(replay) => {
-                let id = self.start_replay(replay, actor).await?.id;
-                Reply::new(&self.finish_replay(id, replay.rate, actor, &|_| {}).await?)
+                let started = Box::pin(self.start_replay(replay, actor)).await?;
+                let (id, note) = (started.id, started.table_left_out());
+                let mut ended =
+                    Box::pin(self.finish_replay(id, replay.rate, actor, &|_| {})).await?;
+                ended.notes.extend(note);
+                Reply::new(&ended)
             }
             Request::ContinueReplay(step) => {
                 Reply::new(&self.finish_replay(step.id, step.rate, actor, &|_| {}).await?)

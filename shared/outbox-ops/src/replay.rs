@@ -126,7 +126,8 @@ impl Replay {
         self.check()?;
         store.check_version().await?;
         if let Some(earlier) = self.earlier(store).await? {
-            return Ok(Replayed { is_earlier: true, ..Replayed::of(earlier)? });
+            let lacks_table = self.with_table && !earlier.reads_table();
+            return Ok(Replayed { is_earlier: true, lacks_table, ..Replayed::of(earlier)? });
         }
 
         let mut plan = ReplayPlan::of(self.as_counted(), self.with_table, store).await?;

@@ -83,7 +83,7 @@ async fn start(
         agreed.counted = Some(preview);
     }
 
-    let started = backend.start_replay(&agreed, actor).await?;
+    let started = Box::pin(backend.start_replay(&agreed, actor)).await?;
     let id = started.id;
     if !started.has_ended() {
         let begins = if started.is_earlier {
@@ -94,7 +94,9 @@ async fn start(
         warn(Some(&format!("{begins}. If it is interrupted, run the same command again")));
     }
     let n_counted = agreed.counted.map_or(0, |preview| preview.matched);
-    finish(&backend, id, replay.rate, n_counted, actor, output).await
+    let exit = finish(&backend, id, replay.rate, n_counted, actor, output).await?;
+    warn(started.table_left_out().as_deref());
+    Ok(if started.lacks_table { Exit::Problem } else { exit })
 }
 
 async fn count(backend: &Backend, replay: &Replay, actor: &str) -> Result<ReplayPreview, Failure> {

@@ -58,6 +58,11 @@ pub struct Replayed {
     /// Whether the request changed nothing about it: an earlier request had started it, or had
     /// ended it.
     pub is_earlier: bool,
+    /// In the reply to `replay`: the request is for the archive and the table, but its earlier
+    /// replay reads only the archive.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_table: bool,
     /// Set while it waits for the relay: how many of its copies are unsent.
     pub waits_for: Option<u64>,
     /// In the reply to `cancel_replay`: how many of its copies still wait, if they could be counted.
@@ -143,10 +148,22 @@ impl Replayed {
             started_at: time(plan.started_ms),
             ended_at: stored.ended_ms.map(time),
             is_earlier: false,
+            lacks_table: false,
             waits_for: None,
             unsent_copies: None,
             wait_ms: 0,
             notes: Vec::new(),
+        })
+    }
+
+    /// What to tell the operator if it lacks the table.
+    pub fn table_left_out(&self) -> Option<String> {
+        self.lacks_table.then(|| {
+            format!(
+                "Replay {} was started by an earlier release, and has read only the archive. To \
+                 replay the table's messages, make the same request without the archive.",
+                self.id
+            )
         })
     }
 

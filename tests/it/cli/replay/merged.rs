@@ -5,7 +5,7 @@ use outbox_tests::{Bucket, Database, Process, eventually};
 use serde_json::json;
 
 use super::archive::{purge, purge_after};
-use super::{copies, operator, replay, reply, sent};
+use super::{copies, operator, replay, reply, run, sent};
 
 const WEEK: u32 = 168;
 
@@ -72,8 +72,14 @@ async fn a_replay_that_an_earlier_release_saved_still_reads_only_the_archive() {
         .await;
     let args = format!("--destination orders --ids new --archive {}", bucket.archive_url());
     assert_eq!(reply(&db, &format!("replay --dry-run {args}"), 0).await["matched"], 2);
-    replay(&db, &args).await;
-    assert_eq!(copies(&db).await, "3 4");
+    for _ in 0..2 {
+        let ended = run(&db, &format!("replay --yes --reason bug {args}")).await;
+        let says_so = ended.output.contains("has read only the archive");
+        assert!(ended.code == Some(1) && says_so, "{}", ended.output);
+        assert_eq!(copies(&db).await, "3 4");
+    }
+    replay(&db, "--destination orders --ids new").await;
+    assert_eq!(copies(&db).await, "3 4 2 4 5");
 }
 
 #[tokio::test]
