@@ -49,6 +49,9 @@ struct StoredPurgeReport<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     retention_seconds: Option<u64>,
     deployed: bool,
+    /// Tells `outbox.archive_state` that it needn't estimate how far this run has archived.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_recorded_reach: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     unfinished_runs: Option<i64>,
 }
@@ -214,6 +217,7 @@ impl Turn<'_> {
                 archive,
                 retention_seconds: retention.map(|it| it.as_secs()),
                 deployed: self.start.is_deployed(),
+                has_recorded_reach: self.report.archived > 0,
                 unfinished_runs: self.pass.n_unfinished().filter(|_| failure.is_none()),
             },
         };

@@ -57,6 +57,22 @@ async fn a_replay_whose_messages_are_archived_while_it_starts_is_cancelled() {
     assert!(db.value::<bool>("SELECT is_cancelled FROM outbox.replay").await);
 }
 
+#[tokio::test]
+async fn what_an_earlier_releases_purge_archives_is_known_from_its_run() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    sent(&db, 1).await;
+    purge_after(&db, &bucket, 0).await;
+    send_now(&db, "orders").await;
+    let code =
+        async |age: &str| run(&db, &format!("replay --dry-run --sent-since {age}")).await.code;
+    assert_eq!(code("40m").await, Some(0));
+
+    let report =
+        json!({"archive": bucket.archive_url(), "archived": 1, "retention_seconds": 1_800});
+    db.run(&format!("SELECT outbox.record_run('purge', 'old', 1, NULL, '{report}')")).await;
+    assert_eq!([code("40m").await, code("20m").await], [Some(2), Some(0)]);
+}
+
 async fn assert_lacks(db: &Database, args: &str) {
     for how in ["--dry-run", "--yes"] {
         let ended = run(db, &format!("replay {how} --reason bug --ids new {args}")).await;
