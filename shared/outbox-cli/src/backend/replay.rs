@@ -12,7 +12,9 @@ use outbox_store::Identity;
 use tokio::time::{sleep, timeout};
 
 use super::Backend;
-use crate::archive::{Merge, is_whole_archive, location, named_folder, size};
+use crate::archive::{
+    Merge, Whose, is_among, is_own, is_whole_archive, location, named_folder, size,
+};
 use crate::output::messages;
 use crate::signals::unless_interrupted;
 use crate::wake::StepWaker;
@@ -128,12 +130,35 @@ impl Backend {
         if preview.earlier.is_some() {
             return Ok(None);
         }
-        let parts = RenamedPart::list(&preview.selection, &self.identity().await?);
-        for RenamedPart { selection, problem } in parts {
-            if !self.merge(&selection, BEFORE_FIRST_ID).await?.next().await?.is_empty() {
-                let is_chosen = selection.ids.is_some();
-                return if is_chosen { Err(Failure::usage(problem)) } else { Ok(Some(problem)) };
+        let (whole, identity) = (&preview.selection, self.identity().await?);
+        let refuse = |problem: String| {
+            if whole.ids.is_some() { Err(Failure::usage(problem)) } else { Ok(Some(problem)) }
+        };
+        for RenamedPart { selection, problem } in RenamedPart::list(whole, &identity) {
+            let mut merge = self.merge(&selection, BEFORE_FIRST_ID).await?;
+            // This outbox's former names say nothing about another outbox's messages.
+            let has_message = if whole.other_outboxes {
+                let found = Box::pin(merge.find_in_past(&[Whose::Own, Whose::Unsure])).await;
+                found.map_err(Failure::problem)?.is_some()
+            } else {
+                !merge.next().await?.is_empty()
+            };
+            if has_message {
+                return refuse(problem);
             }
+        }
+
+        // All that is known of another outbox's name is its folder.
+        let address = whole.archive.as_deref().unwrap_or_default();
+        let is_known = is_own(address, self.source())
+            || is_among(address, &identity.archives)
+            || is_among(address, &identity.unsure_archives);
+        if whole.other_outboxes && whole.ids != Some(ReplayIds::New) && !is_known {
+            return refuse(format!(
+                "--ids same can't be used here: {address} is not this source's folder, so its \
+                 messages were sent under another name. No inbox would recognise their copies. \
+                 Choose --ids new"
+            ));
         }
         Ok(None)
     }

@@ -183,3 +183,23 @@ async fn a_single_outbox_keeps_its_ids_only_as_the_source_default() {
         as_source(&db, name, &format!("{REPLAY} --ids same 1"), code).await;
     }
 }
+
+#[tokio::test]
+async fn another_outboxs_messages_are_judged_by_their_folder_and_not_by_this_ones_names() {
+    let (db, lost, bucket) = tokio::join!(Database::fresh(), Database::fresh(), Bucket::create());
+    let archive = bucket.archive_url();
+    sent(&lost, 2).await;
+    let mut purge = operator(&lost, "--source acme purge").await;
+    purge.env("OUTBOX_SOURCES", sources("acme")).env("OUTBOX_ARCHIVE", &archive);
+    purge.env("OUTBOX_RETENTION_HOURS", "0");
+    assert_eq!(Process::start(purge).ended().await.code, Some(0));
+
+    let folder = format!("{}/acme/dispatched", archive.trim_end_matches('/'));
+    let args = format!("{REPLAY} --ids same --since 1day --archive {folder} --other-outboxes");
+    for (name, code) in [("apex", 2), ("acme", 0)] {
+        // It matches nothing, and only records the name.
+        as_source(&db, name, &format!("{REPLAY} --ids new --type none"), 1).await;
+        as_source(&db, name, &args, code).await;
+    }
+    assert_eq!(copies(&db).await, "1 2");
+}
