@@ -15,13 +15,30 @@ use crate::{Objects, ProvideErrorMetadata, SdkError, error_text};
 /// moment, and it never repeats one that breaks off in the body.
 const PAUSES_MS: [u64; 5] = [250, 500, 1_000, 2_000, 4_000];
 
-/// No further try starts after this long, because each may wait for several timeouts.
+/// No further try starts this long after the first failure, because each may wait for several timeouts.
 const RETRY_FOR: Duration = Duration::from_secs(30);
 
 /// Why one try of a download has failed.
 struct FailedTry {
     cause: String,
     is_transient: bool,
+}
+
+/// The failures of one download.
+#[derive(Default)]
+struct Retries {
+    first_failed: Option<Instant>,
+    n_failed: usize,
+}
+
+impl Retries {
+    /// The pause after a try that failed at that time, unless it was the last.
+    fn pause_after(&mut self, failed: Instant) -> Option<Duration> {
+        let first_failed = *self.first_failed.get_or_insert(failed);
+        let pause_ms = *PAUSES_MS.get(self.n_failed)?;
+        self.n_failed += 1;
+        (failed.duration_since(first_failed) < RETRY_FOR).then_some(Duration::from_millis(pause_ms))
+    }
 }
 
 /// An object, as it was read.
@@ -59,15 +76,15 @@ impl Objects {
         most_bytes: u32,
     ) -> Result<Option<Fetched>, String> {
         let get = self.client.get_object().bucket(bucket).key(key).set_version_id(version_id);
-        let (started, mut pauses) = (Instant::now(), PAUSES_MS.into_iter());
+        let mut retries = Retries::default();
         loop {
             let FailedTry { cause, is_transient } =
                 match Box::pin(download(get.clone(), most_bytes)).await {
                     Ok(fetched) => return Ok(fetched),
                     Err(failed) => failed,
                 };
-            match pauses.next().filter(|_| is_transient && started.elapsed() < RETRY_FOR) {
-                Some(pause_ms) => tokio::time::sleep(Duration::from_millis(pause_ms)).await,
+            match retries.pause_after(Instant::now()).filter(|_| is_transient) {
+                Some(pause) => tokio::time::sleep(pause).await,
                 None => return Err(cause),
             }
         }
@@ -151,4 +168,17 @@ where
     R: Debug + 'static,
 {
     error.code().map_or_else(|| error_text(error), str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_for_retries_counts_from_the_first_failure() {
+        let (started, mut retries) = (Instant::now(), Retries::default());
+        let is_retried = [100, 129, 130]
+            .map(|seconds| retries.pause_after(started + Duration::from_secs(seconds)).is_some());
+        assert_eq!(is_retried, [true, true, false]);
+    }
 }
