@@ -1056,6 +1056,33 @@ UPDATE outbox.destination SET kept_target = NULL, refused_target = NULL, lacks_r
 WHERE kept_target IS NOT NULL AND outbox.target_account(kept_target) IS NULL;
 
 -- begin sql/schema/erase.sql finish_erasure
+CREATE OR REPLACE FUNCTION outbox.finish_erasure(operation uuid) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    UPDATE outbox.audit AS a SET selection = a.selection - 'unfinished'
+    FROM (
+        SELECT o.id, o.selection,
+               o.selection - '{operation,unfinished,judges_replays,is_destination_unknown,ids,message_id,messages,message_type,since_ms,until_ms}'::text[] AS exact
+        FROM outbox.audit AS o
+        WHERE o.action = 'erase' AND o.selection -> 'unfinished' IS NOT NULL AND o.selection ->> 'operation' = operation::text
+        ORDER BY o.id
+        LIMIT 1
+    ) AS finished
+    WHERE a.action = 'erase' AND a.selection -> 'unfinished' IS NOT NULL AND a.selection @> finished.exact
+      AND (a.id < finished.id OR a.selection ->> 'operation' = operation::text)
+      AND (finished.selection -> 'message_type' IS NULL OR finished.selection -> 'message_type' @> (a.selection -> 'message_type'))
+      AND (finished.selection -> 'since_ms' IS NULL OR finished.selection -> 'since_ms' <= a.selection -> 'since_ms')
+      AND (finished.selection -> 'until_ms' IS NULL OR finished.selection -> 'until_ms' >= a.selection -> 'until_ms')
+      AND (finished.selection -> 'messages' IS NULL OR finished.selection -> 'judges_replays' IS NOT NULL OR a.selection -> 'judges_replays' IS NULL)
+      AND (finished.selection -> 'messages' IS NULL OR a.selection -> 'messages' IS NOT NULL AND NOT EXISTS (
+          SELECT FROM jsonb_array_elements(a.selection -> 'messages') AS named
+          WHERE named - 'destination' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages') - 'destination')
+            AND named || '{"id": null, "destination": null, "is_copy": false}' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
+      ));
+END
+$function$;
+COMMENT ON FUNCTION outbox.finish_erasure IS 'Records that this erasure has left nothing behind. That also finishes the earlier erasures that it covers.';
 -- end sql/schema/erase.sql
 
 -- begin sql/schema/archive.sql
@@ -1065,8 +1092,15 @@ ALTER TABLE outbox.place ADD COLUMN IF NOT EXISTS archived_until timestamptz;
 COMMENT ON COLUMN outbox.place.archived_until IS 'For an archive: the latest time of sending among its messages. -infinity if that is unknown, and NULL before the first upload.';
 
 -- A row without a stamp was copied from another database, and the purge of 0.12.0 leaves only its runs. Neither proves an archive unused.
+-- How far that purge has archived is estimated from those runs, which lack has_recorded_reach.
 CREATE OR REPLACE VIEW outbox.archive_state AS
-SELECT p.address, max(p.archived_until) AS archived_until,
+SELECT p.address,
+       greatest(max(p.archived_until), (
+           SELECT max(r.ended_at - coalesce((r.report ->> 'retention_seconds')::numeric, 0) * interval '1 second')
+           FROM outbox.run AS r
+           WHERE r.function = 'purge' AND r.report ->> 'archive' = p.address AND r.report -> 'archived' > '0'
+             AND r.report -> 'has_recorded_reach' IS NULL
+       )) AS archived_until,
        bool_and(p.archived_until IS NULL AND p.stamp IS NOT NULL AND p.is_own) AND NOT EXISTS (
            SELECT FROM outbox.run AS r WHERE r.function = 'purge' AND r.report ->> 'archive' = p.address AND r.report -> 'archived' > '0'
        ) AS is_unused
