@@ -1,6 +1,7 @@
 # Generated: edit infra/parameters.yaml, then run make docs.
 #
 # A first plan needs zips, database_host, database_name, destinations, alarm_topic_arn and, for a VPC, subnet_ids.
+# With IAM, it also needs relay_database_user and admin_database_user.
 # Apart from zips and tags, these are the SAM template's parameters in snake case.
 
 variable "zips" {

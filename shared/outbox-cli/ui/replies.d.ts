@@ -321,6 +321,7 @@ type Preview = {
   last_scheduled_at?: string;
   skipped?: number | null;
   already_there?: number;
+  expired?: number;
   counted?: string;
   selection?: MessageSelection;
 };
@@ -361,6 +362,7 @@ type Redriven = {
   skipped: number | null;
   operation: string;
   already_there?: number;
+  expired?: number;
 };
 
 type RefusedTarget = {
@@ -532,8 +534,9 @@ type TableStorage = {
 };
 
 type TargetChange = {
-  kept_target: string;
+  kept_target: string | null;
   is_same: boolean;
+  is_kept: boolean;
   n_unsent: number;
   is_bounded: boolean;
   is_accepted: boolean;
