@@ -78,7 +78,8 @@ def new_targets(plan: Plan) -> list[str]:
         return []
     old_arns, new_arns = (target_arns(values["Destinations"], plan.aws.region) for values in (plan.deployed, plan.wanted))
     entries = read_destinations(plan["Destinations"])
-    aws = "".join(f"AWS_{name}={shlex.quote(value)} " for name, value in (("PROFILE", plan.aws.profile), ("REGION", plan.aws.region)) if value)
+    settings = {"AWS_PROFILE": plan.aws.profile, "AWS_REGION": plan.aws.region}
+    aws = "".join(f"{name}={shlex.quote(value)} " for name, value in settings.items() if value)
     resume = ["outbox", "--via", f"{plan.prefix}-admin", "resume", *(["--all-sources"] if plan["Sources"] else [])]
     return [
         f"{name} will REFUSE the relay until you accept its new target: {aws}"
