@@ -5,7 +5,6 @@ use serde_json::json;
 
 use super::archive::purge_after;
 use super::{copies, n_copies, operator, replay, run, sent};
-use crate::schema::upgrade::{dump, run_psql};
 
 #[tokio::test]
 async fn a_range_that_starts_among_archived_messages_is_refused_and_both_ways_on_work() {
@@ -108,11 +107,11 @@ async fn a_merged_replay_is_refused_if_a_recorded_archive_is_empty_missing_or_le
 
 #[tokio::test]
 async fn a_restored_copy_does_not_take_its_table_for_the_whole_history() {
-    let (db, copy, bucket) = tokio::join!(Database::fresh(), Database::empty(), Bucket::create());
+    let (mut db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     sent(&db, 2).await;
     purge_after(&db, &bucket, 0).await;
     send_now(&db, "orders").await;
-    run_psql(&copy.url(), &dump(&db, &[]).await, &[]).await.unwrap();
+    let copy = db.copy().await;
     let args = format!("--destination orders --archive {}", bucket.archive_url());
     assert_lacks(&copy, &args).await;
     replay(&copy, &format!("--ids new {args} --other-outboxes")).await;

@@ -10,8 +10,9 @@ const PAUSED_BY: &str = "SELECT paused_by FROM outbox.destination WHERE name = '
 fn commands(verb: &str) -> Vec<String> {
     let pages = page(RUNBOOK) + &page(PROCEDURES);
     let code = pages.lines().filter(|it| it.starts_with("    "));
+    let lines = code.filter(|it| it.contains(&format!("outbox {verb}")));
     let lines: Vec<_> =
-        code.filter(|it| it.contains(&format!("outbox {verb}"))).map(str::to_owned).collect();
+        lines.map(|it| it.replace("ARN", "arn:aws:sqs:us-east-1:000000000000:orders")).collect();
     assert!(lines.len() >= 5, "{lines:#?}");
     lines
 }

@@ -11,9 +11,11 @@ use crate::cli::via::{MARK_ALL_DEAD, run};
 
 const N_MESSAGES: i64 = 150;
 
+/// Each group keeps its order. A group of backdated messages may draw new ids at the commit.
 const STORED: &str = "
     SELECT array_agg((message_id, destination, message_type, message_group, payload, headers, content_type, correlation_id,
-                      created_at, traceparent, tracestate, CASE WHEN available_at > now() THEN available_at END)::text ORDER BY id)
+                      created_at, traceparent, tracestate, CASE WHEN available_at > now() THEN available_at END)::text
+                     ORDER BY message_group, id)
     FROM outbox.message";
 
 const SCHEDULE_HALF: &str =
