@@ -3132,7 +3132,7 @@ COMMENT ON COLUMN outbox.place.stamp IS 'The running server, database and table 
 CREATE OR REPLACE VIEW outbox.identity_state AS
 SELECT i.id, i.first_used_at, i.source, i.server, i.server_since, i.database_oid, i.schema_name, i.table_oid, pg_is_in_recovery() AS is_standby,
        inet_server_addr() AS live_address, current_setting('port') AS live_port, pg_postmaster_start_time() AS live_since,
-       d.oid AS live_database_oid, 'outbox.identity'::regclass::oid AS live_table_oid, outbox.schema_version() AS version
+       d.oid AS live_database_oid, 'outbox.identity'::regclass::oid AS live_table_oid, outbox.schema_version() AS version, i.n_known
 FROM pg_catalog.pg_database AS d
 LEFT JOIN outbox.identity AS i ON true
 WHERE d.datname = current_database();
@@ -4801,9 +4801,8 @@ REVOKE EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.ta
 GRANT EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target TO outbox_relay;
 GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_relay, outbox_admin;
 
--- A relay's poll notices rows that were restored into the outbox.
+-- Only other functions pause a copy.
 REVOKE EXECUTE ON FUNCTION outbox.pause_copy, outbox.pause_if_merged, outbox.note_identity FROM PUBLIC;
-GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
 
 -- An erasure also removes traces outside the payload, and waits for the purge's uploads.
 REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;

@@ -900,7 +900,15 @@ CREATE OR REPLACE TRIGGER identity_inserted AFTER INSERT ON outbox.identity FOR 
 ALTER TABLE outbox.identity ENABLE ALWAYS TRIGGER identity_inserted;
 -- end sql/schema/copies.sql
 
--- begin sql/schema/identity.sql record_identity
+-- begin sql/schema/identity.sql identity_state record_identity
+CREATE OR REPLACE VIEW outbox.identity_state AS
+SELECT i.id, i.first_used_at, i.source, i.server, i.server_since, i.database_oid, i.schema_name, i.table_oid, pg_is_in_recovery() AS is_standby,
+       inet_server_addr() AS live_address, current_setting('port') AS live_port, pg_postmaster_start_time() AS live_since,
+       d.oid AS live_database_oid, 'outbox.identity'::regclass::oid AS live_table_oid, outbox.schema_version() AS version, i.n_known
+FROM pg_catalog.pg_database AS d
+LEFT JOIN outbox.identity AS i ON true
+WHERE d.datname = current_database();
+COMMENT ON VIEW outbox.identity_state IS 'Where the outbox was last used, where it is now, and its version.';
 CREATE OR REPLACE FUNCTION outbox.record_identity(
     old_id uuid, old_source bytea, id uuid, source bytea, server text, database_oid oid, schema_name bytea, table_oid oid,
     created_ms bigint, names jsonb, unsure_ids uuid[], disowned text[], unsure text[]
@@ -1278,7 +1286,6 @@ GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
 GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target TO outbox_relay;
-GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
 GRANT EXECUTE ON FUNCTION outbox.record_archived TO outbox_admin;
 GRANT SELECT ON outbox.archive_state TO outbox_admin;
 
@@ -1286,7 +1293,7 @@ GRANT SELECT ON outbox.archive_state TO outbox_admin;
 FOR statement IN
     SELECT format('GRANT %s TO %s', added.privilege, a.grantee::regrole)
     FROM (VALUES ('receive_for', 'EXECUTE ON FUNCTION outbox.note_failure'), ('receive', 'EXECUTE ON FUNCTION outbox.note_failure'),
-                 ('discard_pending', 'EXECUTE ON FUNCTION outbox.give_up'), ('move_bookmark', 'SELECT (n_known) ON outbox.identity'),
+                 ('discard_pending', 'EXECUTE ON FUNCTION outbox.give_up'),
                  ('record_purge', 'EXECUTE ON FUNCTION outbox.record_archived'), ('lock_groups', 'EXECUTE ON FUNCTION outbox.has_commit_order'),
                  ('move_bookmark', 'EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.target_account, outbox.is_same_target')
     ) AS added (sign, privilege)

@@ -124,9 +124,8 @@ REVOKE EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target, outbox.ta
 GRANT EXECUTE ON FUNCTION outbox.keep_targets, outbox.refuses_target TO outbox_relay;
 GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_relay, outbox_admin;
 
--- A relay's poll notices rows that were restored into the outbox.
+-- Only other functions pause a copy.
 REVOKE EXECUTE ON FUNCTION outbox.pause_copy, outbox.pause_if_merged, outbox.note_identity FROM PUBLIC;
-GRANT SELECT (n_known) ON outbox.identity TO outbox_relay;
 
 -- An erasure also removes traces outside the payload, and waits for the purge's uploads.
 REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;

@@ -53,7 +53,7 @@ COMMENT ON COLUMN outbox.place.stamp IS 'The running server, database and table 
 CREATE OR REPLACE VIEW outbox.identity_state AS
 SELECT i.id, i.first_used_at, i.source, i.server, i.server_since, i.database_oid, i.schema_name, i.table_oid, pg_is_in_recovery() AS is_standby,
        inet_server_addr() AS live_address, current_setting('port') AS live_port, pg_postmaster_start_time() AS live_since,
-       d.oid AS live_database_oid, 'outbox.identity'::regclass::oid AS live_table_oid, outbox.schema_version() AS version
+       d.oid AS live_database_oid, 'outbox.identity'::regclass::oid AS live_table_oid, outbox.schema_version() AS version, i.n_known
 FROM pg_catalog.pg_database AS d
 LEFT JOIN outbox.identity AS i ON true
 WHERE d.datname = current_database();

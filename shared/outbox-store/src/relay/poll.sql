@@ -10,7 +10,7 @@
 SELECT polled.*,
        ARRAY(SELECT concat_ws(' ', name, kept_target, reaches_aws, refused_target IS NOT NULL)
              FROM outbox.destination WHERE name = ANY ($1::text[]) AND kept_target IS NOT NULL) AS kept,
-       ARRAY(SELECT n_known FROM outbox.identity) AS n_known,
+       ARRAY(SELECT n_known FROM outbox.identity_state WHERE n_known IS NOT NULL) AS n_known,
        (SELECT true FROM outbox.destination WHERE false FOR KEY SHARE) AS needs_writer
 FROM (
 -- begin polled

@@ -113,7 +113,9 @@ async fn an_idle_single_outbox_stays_within_its_query_and_connection_budget(scen
             "end_holds" => count("record_targets"), // It shares that round trip.
             "unfinished" => n_polls,
             "due" | "bookmark_state" => n_scans,
-            "record_run" => 2,
+            "record_run" | "dead_waiting" => 2,
+            // These share that count's round trip.
+            "short_lock_timeout" | "short_statement_timeout" => count("dead_waiting"),
             _ => 0,
         };
         assert!(count(step) <= most, "more than {most} of {step}: {steps:?}");

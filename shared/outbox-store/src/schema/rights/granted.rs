@@ -139,7 +139,6 @@ pub(super) const RELAY: &[super::Right] = &[
     ("SELECT", "destination", ""),
     ("INSERT", "destination", "name, failed_requests, last_error_code, breaker_opened_at, probe_at, target, target_seen_at, claim_check, ordered_groups"),
     ("UPDATE", "destination", "failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes, probe_token, target, target_seen_at, claim_check, ordered_groups"),
-    ("SELECT", "identity", "n_known"),
     ("SELECT", "identity_history", ""),
     ("SELECT", "identity_state", ""),
     ("SELECT", "late_below", ""),
