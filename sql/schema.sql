@@ -77,7 +77,7 @@ DECLARE
         [26, "function", ["do_note_failure", "give_up", "group_index_steps", "has_commit_order", "note_failure"]],
         [26, "function", ["note_identity", "pause_copy", "pause_if_merged", "purge_failures", "record_archived"]],
         [26, "function", ["refuses_target"]],
-        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
+        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx", "message_dead_waiting_idx"]],
         [26, "table", ["archive_state", "failing", "inbox_failure"]],
         [26, "trigger", ["identity.identity_inserted"]]
     ]';
@@ -307,6 +307,9 @@ CREATE UNIQUE INDEX message_identity_idx ON outbox.message (message_id, destinat
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
 CREATE INDEX message_dead_idx ON outbox.message (destination, id) WHERE dead_at IS NOT NULL;
 COMMENT ON INDEX outbox.message_dead_idx IS 'Serves redrive and the backlog: dead rows per destination.';
+CREATE INDEX message_dead_waiting_idx ON outbox.message (destination)
+    WHERE dead_reason <> 'expired' AND last_error_code IS DISTINCT FROM 'erased';
+COMMENT ON INDEX outbox.message_dead_waiting_idx IS 'Serves the alarm dead-waiting: dead rows that are neither expired nor erased.';
 CREATE INDEX message_fresh_idx ON outbox.message (destination, id)
     WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL;
 COMMENT ON INDEX outbox.message_fresh_idx IS 'Serves claim: ungrouped rows that are due at once, per destination in order of publication.';
@@ -372,7 +375,7 @@ COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since 
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
 COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that no id changes at a commit. Set it with the command outbox commit-order.';
-COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings. It is only shown to people.';
+COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings, as that relay spelt it.';
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
@@ -4842,7 +4845,11 @@ BEGIN
                CASE a.attcompression WHEN 'l' THEN 'lz4' WHEN 'p' THEN 'pglz' ELSE 'default' END AS compression,
                row_security_active(c.oid) -- It hides the table from pg_stats.
                OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname))
-                   AS has_samples
+                   AS has_statistics,
+               row_security_active(c.oid)
+               OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s
+                          WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname)
+                            AND num_nonnulls(s.most_common_vals, s.histogram_bounds, s.most_common_elems) > 0) AS has_samples
         FROM (VALUES (messages, '{payload,headers,last_error,message_group,correlation_id,traceparent,tracestate}'::name[]),
                      ('outbox.destination', '{paused_by,pause_reason}'), ('outbox.audit', '{actor,selection,reason}'),
                      ('outbox.replay', '{request,plan}'), ('outbox.relay_bookmark', '{bounds}')) AS listed (relation, columns)
@@ -4852,7 +4859,7 @@ BEGIN
         ORDER BY c.oid, a.attnum
     LOOP
         is_cleared := true;
-        IF NOT sampled.has_samples THEN
+        IF NOT sampled.has_statistics THEN
             NULL;
         ELSIF has_table_privilege('pg_catalog.pg_statistic', 'DELETE') THEN
             DELETE FROM pg_catalog.pg_statistic WHERE starelid = sampled.relation AND staattnum = sampled.attnum;
@@ -4907,9 +4914,11 @@ BEGIN
                 EXECUTE statement;
             END LOOP;
         EXCEPTION WHEN dependent_objects_still_exist OR feature_not_supported OR syntax_error_or_access_rule_violation THEN
-            is_cleared := false;
-            RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of %s.%s: %s', sampled.relname, sampled.attname, SQLERRM),
-                HINT = 'See docs/reference/schema.md#planner-statistics.';
+            is_cleared := NOT sampled.has_samples; -- A column of NULLs has statistics, but no samples.
+            IF NOT is_cleared THEN
+                RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of %s.%s: %s', sampled.relname, sampled.attname, SQLERRM),
+                    HINT = 'See docs/reference/schema.md#planner-statistics.';
+            END IF;
         END;
         END IF;
 

@@ -47,11 +47,12 @@ SELECT to_regprocedure('outbox.installed_version()') IS NOT NULL AS is_next \gse
         \ir migrations/V24__release_0_8.sql
     \endif
     SELECT outbox.installed_version() < 25 AS is_pending \gset
+    SET lock_timeout = 0; -- Building an index blocks nobody.
     \if :is_pending
-        SET lock_timeout = 0; -- Building an index blocks nobody.
         \ir upgrade/index_25.sql
         \ir migrations/V25__release_0_12.sql
     \endif
+    \ir upgrade/index_26.sql
     \ir migrations/V26__release_0_13.sql
 \endif
 

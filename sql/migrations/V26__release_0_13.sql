@@ -1,5 +1,6 @@
 -- Upgrades the outbox from schema version 25 to 26. Run it as the owner of the schema, in a transaction or not.
--- Producers and relays wait for it for a moment, and consumers keep running. It reads no message and no row of the inbox.
+-- Producers and relays wait for it for a moment, and consumers keep running. It reads no row of the inbox.
+-- It reads the messages to index them, unless sql/upgrade/index_26.sql has done that. A large table needs that step.
 DO $migration$
 <<migration>>
 DECLARE
@@ -12,6 +13,7 @@ DECLARE
     old_functions   oid[];
     statement       text;
     has_tables      boolean;
+    has_index       boolean;
     locks_messages  boolean := true; -- True in a migration that changes their table, triggers or views.
 -- begin sql/upgrade/names.sql
     -- The names that the outbox uses, by the first version that has them. `make schema` writes this list.
@@ -81,7 +83,7 @@ DECLARE
         [26, "function", ["do_note_failure", "give_up", "group_index_steps", "has_commit_order", "note_failure"]],
         [26, "function", ["note_identity", "pause_copy", "pause_if_merged", "purge_failures", "record_archived"]],
         [26, "function", ["refuses_target"]],
-        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
+        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx", "message_dead_waiting_idx"]],
         [26, "table", ["archive_state", "failing", "inbox_failure"]],
         [26, "trigger", ["identity.identity_inserted"]]
     ]';
@@ -258,6 +260,16 @@ BEGIN
 END;
 -- end sql/upgrade/open_views.sql
 
+has_index := EXISTS (SELECT FROM pg_catalog.pg_index WHERE indexrelid = to_regclass('outbox.message_dead_waiting_new') AND indisvalid);
+IF NOT has_index AND pg_relation_size('outbox.message') > 100 * 1024 * 1024 THEN
+    -- Many migration tools show no hint, so the statements are in the message.
+    RAISE object_not_in_prerequisite_state USING MESSAGE = concat_ws(chr(10),
+        'the message table is too large to index while producers wait. Run these statements one by one, outside a transaction, and migrate again:',
+        'DROP INDEX CONCURRENTLY IF EXISTS outbox.message_dead_waiting_new;',
+        'CREATE INDEX CONCURRENTLY message_dead_waiting_new ON outbox.message (destination) '
+            || 'WHERE dead_reason <> ''expired'' AND last_error_code IS DISTINCT FROM ''erased'';');
+END IF;
+
 SELECT relnamespace, relowner INTO outbox_schema, outbox_owner FROM pg_catalog.pg_class WHERE oid = 'outbox.message'::regclass;
 -- A logical subscriber may have the new table already.
 old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = outbox_schema AND relname <> 'inbox_failure');
@@ -359,6 +371,7 @@ ALTER TABLE outbox.destination
     ADD COLUMN IF NOT EXISTS reaches_aws boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS refused_by text,
     ADD COLUMN IF NOT EXISTS refused_emulator boolean NOT NULL DEFAULT false, ADD COLUMN IF NOT EXISTS served_until timestamptz;
 ALTER TABLE outbox.identity ADD COLUMN IF NOT EXISTS n_known integer NOT NULL DEFAULT 1;
+COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings, as that relay spelt it.';
 COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have. It is never an emulator''s. Change it with `outbox resume -\-target`.';
 COMMENT ON COLUMN outbox.destination.kept_stamp IS 'Unused. Programs of 0.12.0 write it.';
 COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of a relay that was refused lately.';
@@ -369,6 +382,14 @@ COMMENT ON COLUMN outbox.destination.refused_by IS 'The name of the refused rela
 COMMENT ON COLUMN outbox.destination.refused_emulator IS 'Whether refused_target has an emulator''s account, or is kept_target at an emulator''s endpoint.';
 COMMENT ON COLUMN outbox.destination.served_until IS 'By when a relay with kept_target will poll again. It is renewed only while refused_target is set.';
 COMMENT ON COLUMN outbox.identity.n_known IS 'How many rows this table had when it was last checked. A further one pauses the outbox.';
+
+IF NOT has_index THEN
+    DROP INDEX IF EXISTS outbox.message_dead_waiting_new; -- An interrupted build has left it.
+    CREATE INDEX message_dead_waiting_new ON outbox.message (destination)
+        WHERE dead_reason <> 'expired' AND last_error_code IS DISTINCT FROM 'erased';
+END IF;
+ALTER INDEX outbox.message_dead_waiting_new RENAME TO message_dead_waiting_idx;
+COMMENT ON INDEX outbox.message_dead_waiting_idx IS 'Serves the alarm dead-waiting: dead rows that are neither expired nor erased.';
 
 -- begin sql/schema/guard.sql installed_version
 CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 26;
@@ -1170,7 +1191,11 @@ BEGIN
                CASE a.attcompression WHEN 'l' THEN 'lz4' WHEN 'p' THEN 'pglz' ELSE 'default' END AS compression,
                row_security_active(c.oid) -- It hides the table from pg_stats.
                OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname))
-                   AS has_samples
+                   AS has_statistics,
+               row_security_active(c.oid)
+               OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s
+                          WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname)
+                            AND num_nonnulls(s.most_common_vals, s.histogram_bounds, s.most_common_elems) > 0) AS has_samples
         FROM (VALUES (messages, '{payload,headers,last_error,message_group,correlation_id,traceparent,tracestate}'::name[]),
                      ('outbox.destination', '{paused_by,pause_reason}'), ('outbox.audit', '{actor,selection,reason}'),
                      ('outbox.replay', '{request,plan}'), ('outbox.relay_bookmark', '{bounds}')) AS listed (relation, columns)
@@ -1180,7 +1205,7 @@ BEGIN
         ORDER BY c.oid, a.attnum
     LOOP
         is_cleared := true;
-        IF NOT sampled.has_samples THEN
+        IF NOT sampled.has_statistics THEN
             NULL;
         ELSIF has_table_privilege('pg_catalog.pg_statistic', 'DELETE') THEN
             DELETE FROM pg_catalog.pg_statistic WHERE starelid = sampled.relation AND staattnum = sampled.attnum;
@@ -1235,9 +1260,11 @@ BEGIN
                 EXECUTE statement;
             END LOOP;
         EXCEPTION WHEN dependent_objects_still_exist OR feature_not_supported OR syntax_error_or_access_rule_violation THEN
-            is_cleared := false;
-            RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of %s.%s: %s', sampled.relname, sampled.attname, SQLERRM),
-                HINT = 'See docs/reference/schema.md#planner-statistics.';
+            is_cleared := NOT sampled.has_samples; -- A column of NULLs has statistics, but no samples.
+            IF NOT is_cleared THEN
+                RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of %s.%s: %s', sampled.relname, sampled.attname, SQLERRM),
+                    HINT = 'See docs/reference/schema.md#planner-statistics.';
+            END IF;
         END;
         END IF;
 

@@ -82,6 +82,9 @@ CREATE UNIQUE INDEX message_identity_idx ON outbox.message (message_id, destinat
 COMMENT ON INDEX outbox.message_identity_idx IS 'Serves outbox.enqueue: one row per message id and destination.';
 CREATE INDEX message_dead_idx ON outbox.message (destination, id) WHERE dead_at IS NOT NULL;
 COMMENT ON INDEX outbox.message_dead_idx IS 'Serves redrive and the backlog: dead rows per destination.';
+CREATE INDEX message_dead_waiting_idx ON outbox.message (destination)
+    WHERE dead_reason <> 'expired' AND last_error_code IS DISTINCT FROM 'erased';
+COMMENT ON INDEX outbox.message_dead_waiting_idx IS 'Serves the alarm dead-waiting: dead rows that are neither expired nor erased.';
 CREATE INDEX message_fresh_idx ON outbox.message (destination, id)
     WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL;
 COMMENT ON INDEX outbox.message_fresh_idx IS 'Serves claim: ungrouped rows that are due at once, per destination in order of publication.';
@@ -147,7 +150,7 @@ COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since 
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
 COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that no id changes at a commit. Set it with the command outbox commit-order.';
-COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings. It is only shown to people.';
+COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings, as that relay spelt it.';
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';

@@ -65,7 +65,7 @@
         [26, "function", ["do_note_failure", "give_up", "group_index_steps", "has_commit_order", "note_failure"]],
         [26, "function", ["note_identity", "pause_copy", "pause_if_merged", "purge_failures", "record_archived"]],
         [26, "function", ["refuses_target"]],
-        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
+        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx", "message_dead_waiting_idx"]],
         [26, "table", ["archive_state", "failing", "inbox_failure"]],
         [26, "trigger", ["identity.identity_inserted"]]
     ]';

@@ -24,7 +24,11 @@ BEGIN
                CASE a.attcompression WHEN 'l' THEN 'lz4' WHEN 'p' THEN 'pglz' ELSE 'default' END AS compression,
                row_security_active(c.oid) -- It hides the table from pg_stats.
                OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname))
-                   AS has_samples
+                   AS has_statistics,
+               row_security_active(c.oid)
+               OR EXISTS (SELECT FROM pg_catalog.pg_stats AS s
+                          WHERE (s.schemaname, s.tablename, s.attname) = (n.nspname, c.relname, a.attname)
+                            AND num_nonnulls(s.most_common_vals, s.histogram_bounds, s.most_common_elems) > 0) AS has_samples
         FROM (VALUES (messages, '{payload,headers,last_error,message_group,correlation_id,traceparent,tracestate}'::name[]),
                      ('outbox.destination', '{paused_by,pause_reason}'), ('outbox.audit', '{actor,selection,reason}'),
                      ('outbox.replay', '{request,plan}'), ('outbox.relay_bookmark', '{bounds}')) AS listed (relation, columns)
@@ -34,7 +38,7 @@ BEGIN
         ORDER BY c.oid, a.attnum
     LOOP
         is_cleared := true;
-        IF NOT sampled.has_samples THEN
+        IF NOT sampled.has_statistics THEN
             NULL;
         ELSIF has_table_privilege('pg_catalog.pg_statistic', 'DELETE') THEN
             DELETE FROM pg_catalog.pg_statistic WHERE starelid = sampled.relation AND staattnum = sampled.attnum;
@@ -89,9 +93,11 @@ BEGIN
                 EXECUTE statement;
             END LOOP;
         EXCEPTION WHEN dependent_objects_still_exist OR feature_not_supported OR syntax_error_or_access_rule_violation THEN
-            is_cleared := false;
-            RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of %s.%s: %s', sampled.relname, sampled.attname, SQLERRM),
-                HINT = 'See docs/reference/schema.md#planner-statistics.';
+            is_cleared := NOT sampled.has_samples; -- A column of NULLs has statistics, but no samples.
+            IF NOT is_cleared THEN
+                RAISE WARNING USING MESSAGE = format('pg_stats keeps its samples of %s.%s: %s', sampled.relname, sampled.attname, SQLERRM),
+                    HINT = 'See docs/reference/schema.md#planner-statistics.';
+            END IF;
         END;
         END IF;
 

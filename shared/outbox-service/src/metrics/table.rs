@@ -92,7 +92,7 @@ impl MetricTable {
             unpaused_age: list.labelled("outbox_unpaused_age_seconds", &["destination"], "The backlog's age, leaving out messages that a pause holds"),
             paused_age: list.labelled("outbox_paused_age_seconds", &["destination"], "The backlog's age, counting only messages that a pause holds"),
             held_groups: list.labelled("outbox_held_groups", &["destination"], "Message groups held by a dead message, counted up to 1,000"),
-            dead_waiting: list.plain("outbox_dead_waiting", "Dead messages that wait for an operator, without expired and erased ones. They are counted once a minute, up to 1,000 in each outbox. A failed count gives 1. Absent before the first count"),
+            dead_waiting: list.plain("outbox_dead_waiting", "Dead messages that wait for an operator, without expired and erased ones. They are counted once a minute, up to 1,000 in each outbox. A count that keeps failing gives 1. Absent before the first count"),
             breaker_open: list.labelled("outbox_breaker_open", &["destination"], "1 if messages are due and the circuit breaker is open, else 0. With sources, it is their sum"),
             unpaused_breakers: list.labelled("outbox_unpaused_breakers", &["destination"], "Like `outbox_breaker_open`, but a paused destination doesn't count"),
             unknown_destinations: list.plain("outbox_unknown_destinations", "Destinations that have due messages but are not in this relay's settings"),

@@ -6,16 +6,10 @@ use crate::store::Store;
 
 const MOST_COUNTED: i64 = 1_000;
 
-/// About as far as `outbox status` reads. Beyond that, it too warns that expired messages may hide
-/// others.
-const MOST_ROWS: i64 = 100_000;
-const MOST_PAGES: i64 = 4_000;
-
 impl Store {
-    /// Counts up to 1,000 dead messages that are neither expired nor erased. It returns at least 1 if
-    /// there are too many of those to rule out others.
+    /// Counts up to 1,000 dead messages that are neither expired nor erased.
     pub async fn count_dead_waiting(&self) -> Result<u64, Error> {
-        let count = sql!("dead_waiting.sql", MOST_COUNTED, MOST_ROWS, MOST_PAGES);
+        let count = sql!("dead_waiting.sql", MOST_COUNTED);
         let answers = self.guarded_briefly(&[count]).await?;
         Ok(answers[0][0].get::<_, i64>("n_messages").unsigned_abs())
     }

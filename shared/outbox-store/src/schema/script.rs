@@ -59,8 +59,11 @@ const NEEDS_INDEX: i32 = 12;
 
 /// The migrations whose index is built beforehand in a large table. Each has a query that returns
 /// the statements.
-pub(crate) const INDEX_BUILDS: [(i32, &str); 2] =
-    [(NEEDS_INDEX, script!("upgrade/index")), (25, script!("upgrade/index_25"))];
+pub(crate) const INDEX_BUILDS: [(i32, &str); 3] = [
+    (NEEDS_INDEX, script!("upgrade/index")),
+    (25, script!("upgrade/index_25")),
+    (26, script!("upgrade/index_26")),
+];
 
 /// This migration needs `USE_OWN_PAYLOADS` beforehand.
 pub(crate) const MOVES_PAYLOADS: i32 = 16;

@@ -56,7 +56,7 @@ fn regular_queries() -> Vec<(&'static str, String)> {
         ("destination_status", "100000, 100".to_owned()),
         ("waits", format!("{both} || ARRAY['failing', 'held', 'unserved'], 100")),
         ("dead_groups", "NULL, 100000, 100".to_owned()),
-        ("dead_waiting", "1000000, 1000000, 100".to_owned()),
+        ("dead_waiting", "100".to_owned()),
         ("hex_payloads", "1000, 100, 4000000".to_owned()),
         ("knows_destination", "'orders'".to_owned()),
     ]
@@ -114,21 +114,15 @@ async fn no_regular_query_reads_more_pages_of_an_aged_table_at_ten_times_its_siz
     }
 }
 
-/// The one message that waits comes last in the index.
 #[tokio::test]
-async fn expired_messages_never_hide_a_dead_one_that_waits_and_a_large_count_stops() {
+async fn expired_messages_are_not_read_for_the_count_of_those_that_wait_and_a_large_count_stops() {
     let db = aged_database(0).await;
-    let values = "'codes', now(), 'expired'";
-    db.fill(2_000, "destination, dead_at, dead_reason", values).await;
-    statement::prepare(&db.client, "dead_waiting").await;
-    let count =
-        async |limits: &str| db.value::<i64>(&format!("EXECUTE dead_waiting({limits})")).await;
+    db.fill(2_000, "destination, dead_at, dead_reason", "'codes', now(), 'expired'").await;
     assert_eq!(db.store().count_dead_waiting().await.unwrap(), 0);
-    assert_eq!(count("1000, 2000, 4000").await, 0, "the last row is within the limit");
+    assert_eq!(table_pages(&db, &[("dead_waiting", "1000".to_owned())]).await[0].1, 0);
 
     db.run("UPDATE outbox.message SET dead_reason = 'refused' WHERE id = 2000").await;
     assert_eq!(db.store().count_dead_waiting().await.unwrap(), 1);
-    assert_eq!((count("1000, 100, 4000").await, count("1000, 100000, 10").await), (1, 1));
 
     db.run("UPDATE outbox.message SET dead_reason = 'refused'").await;
     assert_eq!(db.store().count_dead_waiting().await.unwrap(), 1_000);

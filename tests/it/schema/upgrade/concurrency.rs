@@ -117,11 +117,14 @@ async fn the_printed_upgrade_of_a_large_table_fails_until_the_index_is_built_by_
     let statement = &error[error.find("CREATE UNIQUE INDEX CONCURRENTLY").expect(&error)..];
     db.run(statement.lines().next().unwrap()).await;
 
-    let error = Tool::PrintedInTransaction.upgrade(&db).await.unwrap_err();
-    assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, 8);
-    let statements = error.lines().skip_while(|line| !line.ends_with("migrate again:")).skip(1);
-    for statement in statements.take_while(|line| line.ends_with(';')) {
-        db.run(statement).await;
+    for index in ["message_enqueued_as_new", "message_dead_waiting_new"] {
+        let error = Tool::PrintedInTransaction.upgrade(&db).await.unwrap_err();
+        assert!(error.contains(index), "{error}");
+        assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, 8);
+        let statements = error.lines().skip_while(|line| !line.ends_with("migrate again:")).skip(1);
+        for statement in statements.take_while(|line| line.ends_with(';')) {
+            db.run(statement).await;
+        }
     }
     Tool::PrintedInTransaction.upgrade(&db).await.unwrap();
     assert_migrated(&db).await;

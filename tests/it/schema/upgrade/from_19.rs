@@ -181,8 +181,8 @@ async fn analyzed_with_an_owner() -> (Database, String) {
 async fn upgrade_without_a_scan(url: &str) {
     let n_scans =
         "SELECT seq_scan + idx_scan FROM pg_stat_xact_user_tables WHERE relname = 'message'";
-    // Migration 25 builds an index. A large table gets that beforehand.
-    for (from, to, expected) in [(19, 24, "0\n"), (24, SCHEMA_VERSION, "1\n")] {
+    // Migrations 25 and 26 each build an index. A large table gets those beforehand.
+    for (from, to, expected) in [(19, 24, "0\n"), (24, SCHEMA_VERSION, "2\n")] {
         let upgrade = upgrade_sql(&Schema::default(), from, to);
         assert_eq!(run_psql(url, &(upgrade + n_scans), &["-1", "-At"]).await.unwrap(), expected);
     }

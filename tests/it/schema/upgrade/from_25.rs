@@ -1,6 +1,6 @@
 //! Upgrading from schema version 25, which is the last release's.
 
-use super::{ALL_TOOLS, ENQUEUE, Tool, at_version};
+use super::{ALL_TOOLS, ENQUEUE, Tool, at_version, grow_beyond, psql};
 use crate::operations::failures::{note, receive};
 use crate::schema::install_file::assert_same_as_a_new_install;
 
@@ -13,6 +13,20 @@ async fn every_tool_upgrades_to_the_schema_of_a_new_install() {
         assert_eq!(db.count("pending").await, 1, "{tool:?}");
         assert_same_as_a_new_install(&db).await;
     }
+}
+
+#[tokio::test]
+async fn a_larger_table_is_indexed_before_the_migration_which_keeps_that_index() {
+    let db = at_version(25).await;
+    grow_beyond(&db, 4).await;
+    psql(&db, "upgrade/index_26.sql", &[]).await;
+    let oid = async |end: &str| {
+        db.value::<u32>(&format!("SELECT 'outbox.message_dead_waiting_{end}'::regclass::oid")).await
+    };
+    let built = oid("new").await;
+    Tool::Program.upgrade(&db).await.unwrap();
+    assert_eq!(oid("idx").await, built);
+    assert_same_as_a_new_install(&db).await;
 }
 
 /// The relay, the purge and the admin function of 0.12.0 run on this schema during an upgrade, and

@@ -4,7 +4,7 @@ use outbox_store::{SCHEMA_VERSION, Schema, roles_sql, upgrade_sql};
 use outbox_tests::Database;
 use url::Url;
 
-use super::{Tool, at_version, run_psql};
+use super::{ENQUEUE, Tool, at_version, run_psql};
 use crate::cli::replay::reply;
 use crate::repository::markdown::page;
 
@@ -39,16 +39,29 @@ async fn a_new_install_and_a_superusers_upgrade_have_no_samples_of_users_text() 
     }
 }
 
-/// Before Postgres 18, an owner could clear the group's samples only by rebuilding its indexes.
-#[tokio::test]
-async fn an_owner_keeps_the_groups_statistics_on_so_that_an_erasure_can_replace_its_samples() {
+/// An outbox that a plain owner has upgraded after this use.
+async fn upgraded_by_an_owner(earlier_use: &str) -> Database {
     let db = Database::closed().await;
     let url = db.url_as("pg_read_all_stats").await;
     let owner = Url::parse(&url).unwrap().username().to_owned();
     db.run(&format!("{} GRANT CREATE ON DATABASE {} TO {owner}", roles_sql(), db.name())).await;
     run_psql(&url, &upgrade_sql(&Schema::default(), 0, 25), &[]).await.unwrap();
-    db.run(USE).await;
+    db.run(earlier_use).await;
     run_psql(&url, &upgrade_sql(&Schema::default(), 25, SCHEMA_VERSION), &[]).await.unwrap();
+    db
+}
+
+#[tokio::test]
+async fn groups_that_are_first_used_after_an_owners_upgrade_get_no_statistics() {
+    let db = upgraded_by_an_owner(&format!("{ENQUEUE}; {ENQUEUE}; ANALYZE")).await;
+    db.run(USE).await;
+    assert_eq!(sampled(&db).await, [""; 0]);
+}
+
+/// Before Postgres 18, an owner could clear the group's samples only by rebuilding its indexes.
+#[tokio::test]
+async fn an_owner_keeps_the_groups_statistics_on_so_that_an_erasure_can_replace_its_samples() {
+    let db = upgraded_by_an_owner(USE).await;
     let is_old: bool =
         db.value("SELECT current_setting('server_version_num')::integer < 180000").await;
     assert_eq!(sampled(&db).await, Vec::from_iter(is_old.then_some("message.message_group")));

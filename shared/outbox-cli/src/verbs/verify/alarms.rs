@@ -20,10 +20,11 @@ const SUBJECT: &str = "alarms";
 
 /// The ends of their names. Another stack's name may begin with this one's, so the prefix alone
 /// doesn't identify them.
-const IN_EVERY_STACK: [&str; 11] = [
+const IN_EVERY_STACK: [&str; 12] = [
     "backlog-age",
     "breaker-open",
     "dead-messages",
+    "dead-waiting",
     "failure-queue",
     "held-groups",
     "long-pause",
@@ -33,14 +34,8 @@ const IN_EVERY_STACK: [&str; 11] = [
     "relay-not-running",
     "relay-throttles",
 ];
-const IN_SOME_STACKS: [&str; 6] = [
-    "dead-waiting",
-    "relay-duration",
-    "sources-invalid",
-    "sources-unvisited",
-    "wake-failures",
-    "wake-waiting",
-];
+const IN_SOME_STACKS: [&str; 5] =
+    ["relay-duration", "sources-invalid", "sources-unvisited", "wake-failures", "wake-waiting"];
 
 /// The parts of a stack that bring alarms of their own.
 #[derive(Clone, Copy, Default)]
@@ -224,9 +219,8 @@ mod tests {
     #[test]
     fn dead_messages_that_wait_are_only_a_note() {
         let mut alarms = alarms(&StateValue::Alarm);
-        let mut waiting = alarms[0].clone();
-        waiting.alarm_name = Some("shop-dead-waiting".to_owned());
-        alarms.push(waiting);
+        let waiting = alarms.iter_mut().find(|it| it.alarm_name() == Some("shop-dead-waiting"));
+        waiting.unwrap().state_value = Some(StateValue::Alarm);
         let findings = judge("shop", StackParts::default(), &alarms, 5.0);
         let found: Vec<_> = findings.iter().map(|it| (it.severity, it.advice.trim())).collect();
         let expected = [

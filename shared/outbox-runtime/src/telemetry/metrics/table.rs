@@ -131,7 +131,7 @@ pub(super) const HELD_GROUPS: Metric =
 pub(super) const DEAD_WAITING: Metric = count(
     "outbox.dead.waiting",
     RELAY,
-    "Dead messages that wait for an operator, without expired and erased ones, up to 1,000 in each outbox. A woken run counts them only if one dies. A failed count gives 1. Absent if there are none.",
+    "Dead messages that wait for an operator, without expired and erased ones, up to 1,000 in each outbox. A woken run counts them only if one dies. A count that keeps failing gives 1. Absent if there are none.",
 );
 
 pub(super) const OPEN_BREAKERS: Metric = count(
