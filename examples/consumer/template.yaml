@@ -25,8 +25,8 @@ Parameters:
     Description: Name of the database.
   DatabaseUser:
     Type: String
-    Default: consumer_login
-    Description: Role that signs in by IAM. It is a member of outbox_consumer and rds_iam, has USAGE on the outbox's schema, and may write the consumer's tables.
+    MinLength: 1
+    Description: Role that signs in by IAM. Give each consumer on a server its own. It is a member of outbox_consumer and rds_iam, has USAGE on the outbox's schema, and may write the consumer's tables.
   DatabaseResourceId:
     Type: String
     AllowedPattern: "^(db|cluster|prx)-[A-Za-z0-9]+(,(db|cluster|prx)-[A-Za-z0-9]+){0,3}$"

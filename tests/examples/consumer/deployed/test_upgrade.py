@@ -13,7 +13,7 @@ def function_parameters(name: str) -> dict[str, str]:
     if name == PYTHON:
         return SECRET
     subnet, group = client("ec2").describe_subnets()["Subnets"][0], client("ec2").describe_security_groups()["SecurityGroups"][0]
-    database = {"DatabaseHost": "localhost", "DatabaseName": "billing", "DatabaseResourceId": "db-BILLING"}
+    database = {"DatabaseHost": "localhost", "DatabaseName": "billing", "DatabaseUser": "billing", "DatabaseResourceId": "db-BILLING"}
     return {"SubnetIds": subnet["SubnetId"], "SecurityGroupIds": group["GroupId"]} | database
 
 
