@@ -116,10 +116,6 @@ impl Merge {
             }
         }
 
-        // A source that has its own folder may be a clone, which has only taken over a name.
-        if self.source.is_some() && !self.identity.archives.is_empty() {
-            return Ok(());
-        }
         let found = self.find_in_past(&[Whose::Unsure]).await.map_err(Failure::problem)?;
         let Some(address) = found else { return Ok(()) };
         Err(Failure::problem(format!(

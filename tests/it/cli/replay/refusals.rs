@@ -138,6 +138,31 @@ async fn send_now(db: &Database, destination: &str) {
     .await;
 }
 
+#[tokio::test]
+async fn a_copy_that_takes_over_its_originals_name_does_not_leave_out_the_originals_archive() {
+    let (mut db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    let archive = bucket.archive_url();
+    let send_and_purge = async |db: &Database, name: &str| {
+        send_now(db, "orders").await;
+        let mut purge = operator(db, &format!("--source {name} purge")).await;
+        purge.env("OUTBOX_SOURCES", sources(name)).env("OUTBOX_ARCHIVE", &archive);
+        purge.env("OUTBOX_RETENTION_HOURS", "0");
+        assert_eq!(Process::start(purge).ended().await.code, Some(0));
+    };
+    send_and_purge(&db, "acme").await;
+    let restored = db.copy().await;
+    let args = format!("{REPLAY} --ids new --destination orders --archive {archive}");
+
+    // Under another name, it has a folder and a history of its own.
+    send_and_purge(&restored, "spare").await;
+    as_source(&restored, "spare", &args, 0).await;
+    assert_eq!(n_copies(&restored).await, 1);
+
+    send_and_purge(&restored, "acme").await;
+    let refusal = as_source(&restored, "acme", &args, 1).await.output;
+    assert!(refusal.contains("would lack") && n_copies(&restored).await == 1, "{refusal}");
+}
+
 const REPLAY: &str = "replay --yes --again --reason bug";
 
 #[tokio::test]
