@@ -184,6 +184,26 @@ async fn the_search_by_time_skips_old_ids_and_misses_no_message() {
 }
 
 #[tokio::test]
+async fn the_search_for_a_former_name_ends_only_among_messages_that_were_enqueued_after_it() {
+    let db = Database::fresh().await;
+    // The rename was a day ago. The second run of rows is an import with dates in the future.
+    for age in ["2 days", "-1 day", "23 hours 58 minutes", "1 hour"] {
+        db.run(&format!(
+            "INSERT INTO outbox.message (destination, message_type, payload, created_at)
+             SELECT 'orders', 't', 'p', now() - interval '{age}' FROM generate_series(1, 20)"
+        ))
+        .await;
+    }
+    let renamed_ms = outbox_ops::clock_ms(&db.store()).await.unwrap() - 86_400_000;
+    for (id, is_past) in
+        [(5, false), (20, false), (40, false), (60, false), (79, false), (80, true)]
+    {
+        let answer = statement::run(&db, "is_past", &format!("{id}, {renamed_ms}")).await;
+        assert_eq!(answer[0].get::<_, bool>("is_past"), is_past, "{id}");
+    }
+}
+
+#[tokio::test]
 async fn a_killed_replay_resumed_by_two_operators_copies_each_message_once_and_in_order() {
     let db = Database::fresh().await;
     sent(&db, 600).await;

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use outbox_runtime::advice::for_a_shell;
+use outbox_store::statement::{Row, sql};
 use outbox_store::{Error, Identity, Store};
 
 use super::selection::{ReplayIds, ReplayPlan, ReplaySelection};
 use super::usage;
 use crate::failure::VerbError;
-use crate::moment::time;
+use crate::moment::{Moment, time};
 use crate::purge::archive_state::ArchiveState;
 use crate::selection::walk::rest_ms;
 
@@ -124,9 +125,11 @@ pub(super) async fn needed_archives(
     Ok(needed)
 }
 
-/// Whether the plan selects any message of the table.
+/// Whether the plan selects any message of the table. It searches only the ids that were drawn
+/// before its `sent_until`, so a rename of long ago costs little.
 async fn has_row(plan: &ReplayPlan, store: &Store) -> Result<bool, Error> {
     let Some((mut after_id, last_id)) = plan.table_range() else { return Ok(false) };
+    let until_ms = plan.selection.messages.sent_until.and_then(Moment::timestamp_ms);
     loop {
         let started = Instant::now();
         let walked = plan.sought().walk(store, (after_id, last_id), 1).await?;
@@ -134,6 +137,10 @@ async fn has_row(plan: &ReplayPlan, store: &Store) -> Result<bool, Error> {
             return Ok(!walked.found.is_empty());
         }
         after_id = walked.to_id;
+        let passed: Vec<Row> = store.guarded(sql!("is_past.sql", after_id, until_ms)).await?;
+        if passed[0].get("is_past") {
+            return Ok(false);
+        }
         tokio::time::sleep(Duration::from_millis(rest_ms(started))).await;
     }
 }
