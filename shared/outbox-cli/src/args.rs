@@ -133,8 +133,10 @@ pub(crate) enum Verb {
     ///
     /// Uses the retention and the archive that the deployed purge has recorded, unless you set
     /// OUTBOX_RETENTION_HOURS or OUTBOX_ARCHIVE. If no deployed purge has run yet, you must set
-    /// the retention, and it deletes without an archive unless you set that too. It doesn't ask, so
-    /// check with --dry-run first.
+    /// the retention, and it deletes without an archive unless you set that too.
+    ///
+    /// On a terminal, it counts the messages and asks for confirmation unless you pass --yes.
+    /// Without a terminal, as in a scheduled job, it deletes at once.
     Purge(PurgeArgs),
     /// Show the backlog, the last runs and any problems
     ///
@@ -368,6 +370,9 @@ pub(crate) struct PurgeArgs {
     /// Only count the messages and show where they would be archived
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Don't ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, clap::Args)]

@@ -15,6 +15,7 @@ use tracing::level_filters::LevelFilter;
 use crate::args::Who;
 use crate::source::chosen;
 
+#[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) settings: Settings,
     pub(crate) schema: Schema,

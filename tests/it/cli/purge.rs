@@ -2,6 +2,7 @@
 //!
 //! A *source* is one of many outboxes that a relay serves.
 
+mod confirmation;
 mod large_bodies;
 mod replays;
 mod unset;

@@ -6,21 +6,27 @@ use tokio::process::Command;
 
 use super::command;
 
-const SLOW_OPERATOR: &str = r"
-import os, pty, sys, time
+const OPERATOR: &str = r"
+import os, pty, subprocess, sys
 def read(terminal):
     text = os.read(terminal, 65536)
     if b'?' in text:
-        time.sleep(1)
-        os.write(terminal, b'y\n')
+        subprocess.run(sys.argv[2], shell=True, check=True)
+        os.write(terminal, sys.argv[1].encode() + b'\n')
     return text
-sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:], read)))";
+sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[3:], read)))";
 
 /// Runs the command on a pseudo-terminal, and confirms its question after a second.
 pub(crate) fn on_a_terminal(command: &Command) -> Command {
+    answering(command, "y", "sleep 1")
+}
+
+/// Runs the command on a pseudo-terminal. At each question, it runs the shell command `meanwhile`,
+/// and then types the answer.
+pub(crate) fn answering(command: &Command, answer: &str, meanwhile: &str) -> Command {
     let command = command.as_std();
     let mut python = Command::new("python3");
-    python.args(["-c", SLOW_OPERATOR]);
+    python.args(["-c", OPERATOR, answer, meanwhile]);
     python.arg(command.get_program()).args(command.get_args());
     python.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).kill_on_drop(true);
     python.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));

@@ -1,28 +1,28 @@
 //! `outbox purge`
 
+mod preview;
 mod used;
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::time::Instant;
 
-use outbox_ops::purge::{PurgeOutcome, PurgePreview, PurgeReport, Purger, Start};
-use outbox_ops::{Failure, add_lock};
+use outbox_ops::Failure;
+use outbox_ops::purge::{PurgeOutcome, PurgeReport, Purger, Start};
 use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::settings::{PurgeSettings, SourceRole};
-use outbox_sources::{Catalogue, UNNAMED};
-use outbox_store::TimeLimits;
+use outbox_sources::{Catalogue, Outbox, UNNAMED};
+use outbox_store::{Store, TimeLimits};
 
-use crate::all_sources::AllSources;
 use crate::all_sources::summary::{Judged, Summary};
 use crate::args;
-use crate::backend::Backend;
 use crate::context::{Context, process_name};
 use crate::exit::Exit;
-use crate::output::{Output, messages, plain, table};
-use crate::prompt::progress_line;
+use crate::output::{Output, messages, plain};
+use crate::prompt::{ask, can_ask, progress_line};
 use crate::source::chosen;
 use crate::wake::warn;
+use preview::Preview;
 use used::UsedTerms;
 
 const NOT_DRAINED: &str =
@@ -31,9 +31,30 @@ const NOT_DRAINED: &str =
 pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, Failure> {
     let context = Context::quiet(Program::CommandLine)?;
     if args.dry_run {
-        return Box::pin(preview(context, output)).await;
+        return Box::pin(Preview::count(context)).await?.show(output);
+    }
+    // Schedules run this command, so it needs no --yes without a terminal.
+    if args.yes || !can_ask() {
+        return Box::pin(purge(&context, None, output)).await;
     }
 
+    let preview = Box::pin(Preview::count(context.clone())).await?;
+    if preview.has_no_outbox() {
+        return preview.show(output);
+    }
+    // It also asks after a count of zero, because a purge records its archive in the outbox.
+    if !ask(&format!("{}\nPurge them?", preview.text()))? {
+        return Err(Failure::problem("nothing was purged"));
+    }
+    Box::pin(purge(&context, Some(&preview), output)).await
+}
+
+/// With a `confirmed` preview, it deletes only what that has shown.
+async fn purge(
+    context: &Context,
+    confirmed: Option<&Preview>,
+    output: Output,
+) -> Result<Exit, Failure> {
     let only = chosen();
     let catalogue = &match (context.catalogue(SourceRole::Admin), only) {
         (Some(catalogue), _) => catalogue,
@@ -57,14 +78,18 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
         let line = plain(&format!("retrying{source}: {}", failure.message));
         progress.suspend(|| warn(Some(&line)));
     };
-    let (run_by, start) = (&process_name(), Start::ByHand { only, on_retry });
+    let counted_at = confirmed.map(|it| it.counted_at);
+    let (run_by, start) = (&process_name(), Start::ByHand { only, counted_at, on_retry });
     let purger = Purger { settings, aws: aws.as_ref(), run_by, start };
     let count = |n_more: u64, _| {
         n_purged.update(|n| n + n_more);
         progress.set_message(so_far(n_purged.get(), started));
     };
-    let mut ended =
-        purger.run(catalogue, TimeLimits::default(), async |_, _| Ok(true), count).await;
+    let is_due = async |outbox: &Outbox, store: &Store| match confirmed {
+        Some(preview) => Box::pin(preview.check(&purger, outbox, store)).await.map(|()| true),
+        None => Ok(true),
+    };
+    let mut ended = purger.run(catalogue, TimeLimits::default(), is_due, count).await;
     progress.finish_and_clear();
 
     if !catalogue.is_single() && only.is_none() {
@@ -103,45 +128,6 @@ fn show_sources(
     all.show(output, Some(text(&sum, &UsedTerms::of(settings, ended.terms.values(), None))))
 }
 
-async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
-    let settings = &context.settings.purge.clone();
-    let start = Start::ByHand { only: chosen(), on_retry: &|_, _| () };
-    let purger = Purger { settings, aws: None, run_by: &process_name(), start };
-    let all_terms = RefCell::new(Vec::new());
-    let of = async |backend: &Backend| {
-        let Backend::Database { context, store } = backend else {
-            unreachable!("a purge never goes through the admin function")
-        };
-        match purger.preview(store, backend.source()).await {
-            Ok((preview, terms)) => {
-                all_terms.borrow_mut().push(terms);
-                Ok(preview)
-            }
-            Err(failure) => {
-                Err(add_lock(store, failure.to_failure(|it| context.store_failure(it))).await)
-            }
-        }
-    };
-
-    let used = || UsedTerms::of(settings, &*all_terms.borrow(), chosen());
-    if chosen().is_some() || context.catalogue(SourceRole::Admin).is_none() {
-        let preview = of(&Backend::of(context.on_one_outbox(SourceRole::Admin).await?)?).await?;
-        output.show(&preview, || preview_text(&preview, &used()))?;
-        return Ok(Exit::Ok);
-    }
-
-    let all = Summary::of(AllSources::direct(context, SourceRole::Admin)?.each(of).await?);
-    let sum = PurgePreview {
-        matched: all.results().map(|it| it.matched).sum(),
-        is_bounded: all.results().any(|it| it.is_bounded),
-        destinations: Vec::new(),
-        archive: None,
-    };
-    all.show(output, Some(preview_text(&sum, &used())))
-}
-
-impl Judged for PurgePreview {}
-
 impl Judged for PurgeReport {}
 
 /// `purged 20000 messages, 8000 a second`.
@@ -167,26 +153,4 @@ fn text(report: &PurgeReport, used: &UsedTerms) -> String {
         lines.push(NOT_DRAINED.to_owned());
     }
     lines.join("\n")
-}
-
-/// What would go, by destination, and whether a copy would stay.
-fn preview_text(preview: &PurgePreview, used: &UsedTerms) -> String {
-    let more = if preview.is_bounded { " or more" } else { "" };
-    let matched = messages(preview.matched.unsigned_abs());
-    let mut parts = Vec::new();
-    if !preview.destinations.is_empty() {
-        let rows = preview
-            .destinations
-            .iter()
-            .map(|of| vec![of.destination.clone(), of.messages.to_string(), of.oldest_at.clone()]);
-        parts.push(table(&["destination", "messages", "oldest dispatched at"], rows) + "\n");
-    }
-    parts.push(format!("would purge {matched}{more}{}", used.age));
-    parts.push(match &used.archive {
-        Some(location) => format!("would archive them at {location} first"),
-        None => format!("would archive nothing, because {}", used.why_no_archive),
-    });
-    parts.extend(used.followed.map(str::to_owned));
-    parts.extend(used.kept.clone());
-    parts.join("\n")
 }

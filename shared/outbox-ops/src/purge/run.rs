@@ -35,7 +35,8 @@ pub(super) struct PurgeRun<'a> {
     /// With `None`, the messages are only deleted.
     archive: Option<&'a Archive>,
     limits: TimeLimits,
-    started: Instant,
+    /// It takes the messages whose retention had ended at this time.
+    cutoff: Instant,
     batch_size: PurgeBatchSize,
     pub(super) pass: Pass,
     pub(super) report: PurgeReport,
@@ -64,6 +65,7 @@ impl<'a> PurgeRun<'a> {
     pub(super) fn new(
         store: &'a Store,
         retention: Duration,
+        cutoff: Instant,
         archive: Option<&'a Archive>,
         batch_size: u32,
         pass: Pass,
@@ -74,7 +76,7 @@ impl<'a> PurgeRun<'a> {
             retention,
             archive,
             limits,
-            started: Instant::now(),
+            cutoff,
             batch_size: PurgeBatchSize::up_to(batch_size),
             pass,
             report: PurgeReport::default(),
@@ -184,7 +186,7 @@ impl<'a> PurgeRun<'a> {
         }
         let n_rows = self.batch_size.get();
         let began = Instant::now();
-        let purged = delete_window(self.store, self.expired_at_start(), self.pass.after, n_rows);
+        let purged = delete_window(self.store, self.expired_at_cutoff(), self.pass.after, n_rows);
         let purged = self.limits.in_time(purged).await?;
         self.batch_size.took(began.elapsed());
         self.report.purged += purged.n_deleted;
@@ -202,21 +204,21 @@ impl<'a> PurgeRun<'a> {
         if is_last { PurgeStep::End } else { PurgeStep::More }
     }
 
-    /// The age of a message whose retention ended when this run began. Under steady traffic more
+    /// The age of a message whose retention ended at the cutoff. Under steady traffic more
     /// messages expire during every step, so a run that searched for those too would never end.
-    fn expired_at_start(&self) -> Duration {
-        self.retention.saturating_add(self.started.elapsed())
+    fn expired_at_cutoff(&self) -> Duration {
+        self.retention.saturating_add(self.cutoff.elapsed())
     }
 
     async fn find(&self) -> Result<PurgeWindow, Error> {
-        let window = purge_window(self.store, self.expired_at_start(), self.pass.after, WALKED);
+        let window = purge_window(self.store, self.expired_at_cutoff(), self.pass.after, WALKED);
         self.limits.in_time(window).await
     }
 
     async fn read(&mut self, first_id: i64) -> Result<Vec<PurgeableMessage>, Error> {
         // The rows before it need no second search.
         self.pass.after = first_id.saturating_sub(1);
-        let (store, age) = (self.store, self.expired_at_start());
+        let (store, age) = (self.store, self.expired_at_cutoff());
         let read = purgeable(store, age, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
         self.limits.in_time(read).await
     }

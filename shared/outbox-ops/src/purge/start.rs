@@ -1,5 +1,7 @@
 //! Whether a purge is deployed or run by hand.
 
+use std::time::Instant;
+
 use outbox_runtime::advice::Failure;
 
 use super::pass::Pass;
@@ -16,6 +18,9 @@ pub enum Start<'a> {
     ByHand {
         /// The only source to purge.
         only: Option<&'a str>,
+        /// When the count began that the operator has confirmed. Messages whose retention has
+        /// ended since then stay.
+        counted_at: Option<Instant>,
         /// Gets each failure that the purge retries, with its source if there are many outboxes.
         on_retry: &'a dyn Fn(Option<&str>, &Failure),
     },
@@ -29,6 +34,14 @@ impl Start<'_> {
     /// Whether it purges the source of that name.
     pub(super) fn wants(self, name: &str) -> bool {
         !matches!(self, Self::ByHand { only: Some(only), .. } if only != name)
+    }
+
+    /// A run that starts now takes the messages whose retention had ended at this time.
+    pub(super) fn cutoff(self) -> Instant {
+        match self {
+            Self::ByHand { counted_at: Some(counted_at), .. } => counted_at,
+            _ => Instant::now(),
+        }
     }
 
     /// A new pass through an outbox.

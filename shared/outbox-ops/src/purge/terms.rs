@@ -256,7 +256,7 @@ mod tests {
 
     use super::*;
 
-    const BY_HAND: Start<'_> = Start::ByHand { only: None, on_retry: &|_, _| () };
+    const BY_HAND: Start<'_> = Start::ByHand { only: None, counted_at: None, on_retry: &|_, _| () };
     const DEPLOYED: Start<'_> = Start::Deployed { behind_after: 3 };
 
     fn given(hours: Option<u64>, archive: Option<&str>) -> PurgeSettings {

@@ -148,8 +148,10 @@ impl Turn<'_> {
     ) -> Result<(), Failure> {
         let (started, address) = (Instant::now(), archive.map(|it| it.location().to_string()));
         let (batch_size, run_limits) = (self.settings.batch_size, self.before_recording(limits));
-        let mut run =
-            PurgeRun::new(self.store, retention, archive, batch_size, self.pass, run_limits);
+        let cutoff = self.start.cutoff();
+        let mut run = PurgeRun::new(
+            self.store, retention, cutoff, archive, batch_size, self.pass, run_limits,
+        );
         let on_retry = |failure: &PurgeFailure| {
             if let Start::ByHand { on_retry, .. } = self.start {
                 on_retry(self.source(), &self.describe(failure));
