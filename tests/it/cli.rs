@@ -18,6 +18,7 @@ mod erase;
 mod expired;
 mod give_up;
 mod health;
+mod help;
 mod list;
 mod manual;
 mod operate;

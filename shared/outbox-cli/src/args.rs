@@ -7,6 +7,7 @@
 
 mod bench;
 mod examples;
+mod globals;
 mod groups;
 mod headings;
 pub(crate) mod hints;
@@ -26,6 +27,7 @@ use outbox_ops::{
 };
 
 pub(crate) use bench::BenchArgs;
+pub(crate) use globals::Access;
 pub use groups::VERB_GROUPS;
 pub(crate) use groups::with_grouped_help;
 pub(crate) use messages::{CompletionsArgs, ManArgs, ShowArgs, TailArgs, TailStatus, Which};
@@ -43,8 +45,10 @@ pub(crate) struct Args {
     pub(crate) output: Form,
     /// Go through the admin function (name or ARN) instead of the database
     ///
-    /// Uses your AWS credentials and needs only lambda:InvokeFunction. Ignores the database
-    /// settings. OUTBOX_VIA sets a default. Not for enqueue, relay, purge or bench.
+    /// Uses your AWS credentials and needs only lambda:InvokeFunction. With this option, the
+    /// database settings are ignored. You can set OUTBOX_VIA instead, but then unset
+    /// OUTBOX_DATABASE_URL and DATABASE_URL, or the command is refused. Not for enqueue, relay,
+    /// purge, bench or verify.
     #[arg(help_heading = GLOBAL)]
     #[arg(long, global = true, display_order = 101, value_name = "FUNCTION")]
     pub(crate) via: Option<String>,
@@ -62,13 +66,14 @@ pub(crate) struct Args {
 
 /// The verbs and their options, with headings and examples in their help.
 pub(crate) fn program() -> Command {
-    Args::command()
+    let program = Args::command()
         .mut_subcommands(ids::with_id_parsers)
         .mut_subcommands(headings::with_headings)
-        .mut_subcommands(examples::with_examples)
+        .mut_subcommands(examples::with_examples);
+    globals::with_globals(program)
 }
 
-const GLOBAL: &str = "Options of every command";
+const GLOBAL: &str = "Global options (outbox --help explains them)";
 
 const SETTINGS_AND_EXIT_CODES: &str = "\
 Settings are environment variables. Set OUTBOX_DATABASE_URL (or DATABASE_URL), and for the relay \
@@ -172,8 +177,9 @@ pub(crate) enum Verb {
     ///
     /// Each function checks its own access, and a probe message goes from the database through the
     /// relay into the stack's own queue. It also checks the schedules, the alarms and the failure
-    /// queue. It sends nothing to your destinations, and takes about a minute at most. With
-    /// sources, it checks each one and sends a probe through each, which takes longer.
+    /// queue. It sends nothing to your destinations. It takes a minute or two if it has to wait for
+    /// a scheduled run. With sources, it checks each one and sends a probe through each, which
+    /// takes longer.
     ///
     /// Uses your AWS credentials and region. Exits 1 if it finds a problem; notes don't count. With
     /// --output json, the report has no payload or secret, so you can attach it to a bug.
@@ -538,11 +544,16 @@ mod tests {
     }
 
     #[test]
-    fn the_output_flag_works_before_and_after_the_command() {
-        for args in
-            [["outbox", "--output", "json", "status"], ["outbox", "status", "--output", "json"]]
-        {
-            assert_eq!(Args::try_parse_from(args).unwrap().output, Form::Json);
+    fn the_global_options_work_before_and_after_the_command() {
+        for line in [
+            "outbox --output json --via admin --source acme status",
+            "outbox status --output json --via admin --source acme",
+            "outbox --output json --source acme man --via admin",
+        ] {
+            let matches = program().try_get_matches_from(line.split(' ')).unwrap();
+            let args = <Args as clap::FromArgMatches>::from_arg_matches(&matches).unwrap();
+            let given = (args.output, args.via.as_deref(), args.source.as_deref());
+            assert_eq!(given, (Form::Json, Some("admin"), Some("acme")), "{line}");
         }
     }
 

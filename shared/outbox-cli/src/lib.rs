@@ -10,6 +10,7 @@
 //!
 //! ```text
 //! args.rs                  the verbs and their help; verbs/ has a module for each
+//! args/globals.rs          which verbs take --via and --source
 //! exit.rs                  the exit codes (all_sources/summary.rs: for all sources at once)
 //! backend.rs               runs a request here, or in the admin function
 //! backend/erase/place.rs   which S3 locations an erasure may change
@@ -70,9 +71,10 @@ pub async fn run(version: &'static str) -> ExitCode {
     });
     let Args { output, via, source, verb } =
         Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let exit = execute(verb, via, source, Output(output)).await.unwrap_or_else(|mut failure| {
-        let verb = matches.subcommand_name().and_then(|name| program.find_subcommand(name));
-        if let Some(verb) = verb.filter(|_| failure.code == "usage") {
+    let name = matches.subcommand_name().expect("clap requires a verb");
+    let ended = execute(name, verb, via, source, Output(output)).await;
+    let exit = ended.unwrap_or_else(|mut failure| {
+        if let Some(verb) = program.find_subcommand(name).filter(|_| failure.code == "usage") {
             failure.message = hints::with_flags(failure.message, verb);
         }
         exit::report(&failure);
@@ -82,14 +84,15 @@ pub async fn run(version: &'static str) -> ExitCode {
 }
 
 async fn execute(
+    name: &str,
     verb: Verb,
     via: Option<String>,
     source: Option<String>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let via = via::choose(&verb, via)?;
+    let via = via::choose(name, &verb, via)?;
     let via = via.as_deref();
-    source::choose(&verb, source, via.is_some())?;
+    source::choose(name, &verb, source, via.is_some())?;
 
     // These stop gracefully, with their own handlers.
     if !matches!(verb, Verb::Relay(_) | Verb::Bench(_) | Verb::Tail(_) | Verb::Enqueue(_))

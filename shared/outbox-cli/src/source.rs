@@ -7,21 +7,18 @@ pub(crate) use outbox_runtime::advice::scope::chosen_source as chosen;
 use outbox_runtime::advice::{Failure, scope};
 use outbox_runtime::settings::{SourceEntry, Sources, chosen_source};
 
-use crate::args::{MigrateArgs, Verb};
+use crate::args::{Access, Verb};
 
 static NAME_IN_WAKES: OnceLock<String> = OnceLock::new();
 
 /// Takes the source from the flag, or else from the setting.
-pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<(), Failure> {
-    let uses_no_database = matches!(
-        verb,
-        Verb::Health(_)
-            | Verb::Settings { .. }
-            | Verb::Completions(_)
-            | Verb::Man(_)
-            | Verb::Migrate(MigrateArgs { print_sql: true, .. })
-    );
-    if uses_no_database {
+pub(crate) fn choose(
+    verb_name: &str,
+    verb: &Verb,
+    flag: Option<String>,
+    is_via: bool,
+) -> Result<(), Failure> {
+    if Access::of_command(verb_name, verb) == Access::NoDatabase {
         let refusal = Failure::usage("this command uses no database: leave out --source");
         return flag.map_or(Ok(()), |_| Err(refusal));
     }

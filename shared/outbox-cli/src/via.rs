@@ -5,10 +5,14 @@ use outbox_ops::{Doctor, Failure};
 use outbox_runtime::settings;
 use outbox_store::Login;
 
-use crate::args::{MigrateArgs, Verb};
+use crate::args::{Access, Verb};
 
-/// The function to use, from the flag or else from the setting.
-pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>, Failure> {
+/// The function to use, from the flag or else from the setting. `name` is the verb's.
+pub(crate) fn choose(
+    name: &str,
+    verb: &Verb,
+    flag: Option<String>,
+) -> Result<Option<String>, Failure> {
     let is_flag = flag.is_some();
     let Some(function) = flag.or_else(settings::via) else { return Ok(None) };
 
@@ -19,44 +23,21 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>
         )))
     };
 
-    match verb {
-        Verb::Enqueue(_) => refuse("enqueue", ""),
-        Verb::Bench(_) => refuse("bench", ""),
-        Verb::Relay(_) => refuse("relay", ", or invoke the relay function"),
-        Verb::Purge(_) => refuse("purge", ", or invoke the purge function"),
-        Verb::Doctor(Doctor { role: Some(Login::Relay) }) => refuse(
-            "doctor --as relay",
-            r#", or invoke the relay function with {"command": "doctor"}"#,
-        ),
-        Verb::Verify(_) if is_flag => Err(Failure::usage(
-            "verify finds the admin function by the stack's name: leave out --via",
-        )),
-        Verb::Verify(_)
-        | Verb::Health(_)
-        | Verb::Settings { .. }
-        | Verb::Completions(_)
-        | Verb::Man(_)
-        | Verb::Migrate(MigrateArgs { print_sql: true, .. }) => {
-            if is_flag {
-                return Err(Failure::usage("this command uses no database: leave out --via"));
-            }
-            Ok(None)
+    if matches!(verb, Verb::Doctor(Doctor { role: Some(Login::Relay) })) {
+        let or = r#", or invoke the relay function with {"command": "doctor"}"#;
+        return refuse("doctor --as relay", or);
+    }
+
+    match Access::of_command(name, verb) {
+        Access::Direct { function: deployed } => {
+            refuse(name, &deployed.map_or_default(|it| format!(", or invoke the {it} function")))
         }
-        Verb::Migrate(_)
-        | Verb::Doctor(_)
-        | Verb::Status(_)
-        | Verb::List(_)
-        | Verb::Show(_)
-        | Verb::Tail(_)
-        | Verb::Redrive(_)
-        | Verb::Discard(_)
-        | Verb::Replay(_)
-        | Verb::Erase(_)
-        | Verb::GiveUp(_)
-        | Verb::Pause(_)
-        | Verb::Resume(_)
-        | Verb::CommitOrder(_)
-        | Verb::Ui(_) => match settings::database_setting() {
+        Access::ByStack | Access::NoDatabase if !is_flag => Ok(None),
+        Access::ByStack => Err(Failure::usage(format!(
+            "{name} finds the admin function by the stack's name: leave out --via"
+        ))),
+        Access::NoDatabase => Err(Failure::usage("this command uses no database: leave out --via")),
+        Access::DirectOrVia => match settings::database_setting() {
             Some(other) if !is_flag => Err(Failure::usage(format!(
                 "OUTBOX_VIA and {other} are both set, and may mean different outboxes: unset one, \
                  or pass --via FUNCTION"

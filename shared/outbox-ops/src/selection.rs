@@ -58,7 +58,7 @@ pub struct MessageSelection {
     /// Only messages whose last error has this code
     #[cfg_attr(feature = "args", arg(long, value_hint = clap::ValueHint::Other))]
     pub code: Option<String>,
-    /// Only the copies that this replay has made; not for replay
+    /// Only the copies that this replay has made
     #[cfg_attr(feature = "args", arg(long = "replay", alias = "replay-id", value_name = "ID"))]
     pub replay_id: Option<i64>,
     /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
@@ -69,19 +69,19 @@ pub struct MessageSelection {
     #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub until: Option<Moment>,
-    /// Only messages sent since this age or time; for list and replay
+    /// Only messages sent since this age or time
     #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub sent_since: Option<Moment>,
-    /// Only messages sent up to this age or time; for list and replay
+    /// Only messages sent up to this age or time
     #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub sent_until: Option<Moment>,
-    /// Only messages that died since this age or time; not for replay
+    /// Only messages that died since this age or time
     #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub dead_after: Option<Moment>,
-    /// Only messages that died up to this age or time; not for replay
+    /// Only messages that died up to this age or time
     #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub dead_before: Option<Moment>,

@@ -180,3 +180,15 @@ async fn doctor_asks_for_the_relays_settings_only_if_it_needs_them() {
     }
     assert_ends(&db, "doctor --as admin", 0, "0 problems").await;
 }
+
+#[tokio::test]
+async fn a_pause_of_an_unused_name_exits_1_and_names_the_option_that_accepts_it() {
+    let db = Database::fresh().await;
+    db.insert(1, "'orders'", "NULL").await;
+    for (args, code) in [("ordres", 1), ("invoices --yes", 0), ("orders", 0)] {
+        let ended = run(&db, &format!("pause {args} --reason r")).await;
+        assert!(ended.stdout.starts_with("paused destination "), "{}", ended.output);
+        let outcome = (ended.code, ended.output.contains("--yes"));
+        assert_eq!(outcome, (Some(code), code == 1), "{}", ended.output);
+    }
+}

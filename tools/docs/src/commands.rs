@@ -11,6 +11,10 @@ const INTRO: &str = "# CLI: command line reference
 
 The [runbook](../operations.md) says when to use which command.";
 
+const GLOBAL: &str = "## Global arguments
+
+A command's help lists those that it takes.";
+
 const SHARED: &str = "## Shared arguments
 
 A command takes only those that its section names.";
@@ -21,7 +25,7 @@ pub(crate) fn page() -> String {
     let shared = shared_rows(&program);
     let mut blocks = vec![INTRO.to_owned()];
     blocks.extend(program.get_after_help().map(ToString::to_string));
-    blocks.push("## Arguments of every command".to_owned());
+    blocks.push(GLOBAL.to_owned());
     blocks.extend(arguments(rows(&program, Arg::is_global_set)));
     for (heading, names) in outbox_cli::VERB_GROUPS {
         blocks.push(format!("## {heading}"));

@@ -27,13 +27,22 @@ pub(super) fn with_headings(verb: Command) -> Command {
             Some(_) => "Select messages",
             None => shared_heading(arg.get_id().as_str(), &name).unwrap_or(own_heading),
         };
-        // An erasure refuses these, and says why.
-        let is_refused = name == "erase"
-            && filters.iter().any(|filter| filter.get_id() == arg.get_id())
-            && !Erase::FILTERS.contains(&arg.get_id().as_str());
+        let is_refused = filters.iter().any(|filter| filter.get_id() == arg.get_id())
+            && refuses_filter(&name, arg.get_id().as_str());
         let arg = if is_refused { arg.hide(true) } else { arg };
         with_own_statuses(arg, &name).help_heading(heading)
     })
+}
+
+/// The verb still parses such a filter, so that it can say why it refuses it. `tests/it/cli/help.rs`
+/// compares this with what the verbs do.
+fn refuses_filter(verb: &str, id: &str) -> bool {
+    match verb {
+        "redrive" | "discard" => matches!(id, "sent_since" | "sent_until"),
+        "replay" => matches!(id, "replay_id" | "dead_after" | "dead_before"),
+        "erase" => !Erase::FILTERS.contains(&id),
+        _ => false,
+    }
 }
 
 fn shared_heading(id: &str, verb: &str) -> Option<&'static str> {

@@ -112,7 +112,8 @@ fn look_up(table: &[(&str, &'static str)], typed: &str) -> impl Iterator<Item = 
 /// Puts flags in place of the fields that a usage error names in backticks. It works on the text,
 /// because the error may come from the admin function.
 pub(crate) fn with_flags(message: String, verb: &Command) -> String {
-    let flags = verb.get_arguments().filter_map(|arg| Some((arg.get_id(), arg.get_long()?)));
+    let own = verb.get_arguments().filter(|arg| !arg.is_global_set());
+    let flags = own.filter_map(|arg| Some((arg.get_id(), arg.get_long()?)));
     flags.fold(message, |text, (field, flag)| {
         text.replace(&format!("`{field}`"), &format!("--{flag}"))
     })

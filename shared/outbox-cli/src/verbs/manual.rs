@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use clap::Command;
+use clap::{ArgGroup, Command};
 use clap_mangen::Man;
 use outbox_ops::Failure;
 
@@ -13,7 +13,10 @@ use crate::output::print;
 
 pub(crate) fn completions(args: &args::CompletionsArgs) -> Result<Exit, Failure> {
     let mut script = Vec::new();
-    let mut program = args::program().mut_subcommands(|verb| without_hidden_flags(&verb));
+    // Each verb has its own copy of the global options that it takes.
+    let mut program = args::program()
+        .mut_args(|arg| arg.global(false))
+        .mut_subcommands(|verb| without_hidden_flags(&verb));
     clap_complete::generate(args.shell, &mut program, "outbox", &mut script);
     print_text(script)
 }
@@ -21,8 +24,12 @@ pub(crate) fn completions(args: &args::CompletionsArgs) -> Result<Exit, Failure>
 /// The generator would offer them, and clap can't remove an argument.
 fn without_hidden_flags(verb: &Command) -> Command {
     let name: &'static str = verb.get_name().to_owned().leak();
-    let visible = verb.get_arguments().filter(|arg| !arg.is_hide_set());
-    Command::new(name).about(verb.get_about().cloned().unwrap_or_default()).args(visible)
+    let (hidden, visible): (Vec<_>, Vec<_>) =
+        verb.get_arguments().partition(|arg| arg.is_hide_set());
+    // A visible flag may conflict with a hidden one, so an empty group takes over its id.
+    let placeholders = hidden.into_iter().map(|arg| ArgGroup::new(arg.get_id().clone()));
+    let about = verb.get_about().cloned().unwrap_or_default();
+    Command::new(name).about(about).args(visible).groups(placeholders)
 }
 
 pub(crate) fn pages(args: &args::ManArgs) -> Result<Exit, Failure> {

@@ -20,6 +20,8 @@ use crate::exit::Exit;
 use crate::output::{Output, plain};
 use crate::prompt::{ask, can_ask};
 
+const FOR_A_NEW_NAME: &str = "to exit 0 for a name that is not in use yet, pause with --yes";
+
 pub(crate) async fn pause(
     args: args::PauseArgs,
     via: Option<&str>,
@@ -46,7 +48,8 @@ pub(crate) async fn pause(
     if all_sources {
         let all = Steering::open(via).await?.each(send).await;
         let totals = totals(&all, &what);
-        let all = all.expecting_any(|it| yes || !it.is_unknown, "no source knows that destination");
+        let problem = format!("no source knows that destination; {FOR_A_NEW_NAME}");
+        let all = all.expecting_any(|it| yes || !it.is_unknown, &problem);
         return all.show(output, Some(totals));
     }
 
@@ -57,8 +60,10 @@ pub(crate) async fn pause(
         None => format!("{what}: already paused; see {}", Command::new("status")),
     };
     let text = with_note(text, still_go_out(reply.claimed).as_deref());
-    output.show(&reply, || with_note(text, reply.note.as_deref()))?;
-    Ok(if reply.paused && (yes || !reply.is_unknown) { Exit::Ok } else { Exit::Problem })
+    let text = with_note(text, reply.note.as_deref());
+    let lacks_yes = reply.paused && reply.is_unknown && !yes;
+    output.show(&reply, || with_note(text, lacks_yes.then_some(FOR_A_NEW_NAME)))?;
+    Ok(if reply.paused && !lacks_yes { Exit::Ok } else { Exit::Problem })
 }
 
 impl Judged for Paused {}

@@ -74,7 +74,7 @@ async fn pausing_all_sources_can_be_repeated_after_one_source_fails() {
     assert_eq!(count(&db, PAUSES).await, 2);
     run_for_all(&db, "resume --reason r --yes", 0, &reasons).await;
     assert_eq!(count(&db, PAUSES).await, 0);
-    let expected = ["paused destination ordres in 2 sources", "check its spelling"];
+    let expected = ["paused destination ordres in 2 sources", "check its spelling", "with --yes"];
     run_for_all(&db, "pause ordres --reason r", 1, &expected).await;
     run_for_all(&db, "pause ordres --reason r --yes", 0, &["check its spelling"]).await;
     db.run("SELECT acme.enqueue('orders', 't', '{}')").await;
