@@ -1,5 +1,6 @@
 //! `outbox pause` and `outbox resume`
 
+mod in_all_sources;
 mod resume_all;
 mod target;
 

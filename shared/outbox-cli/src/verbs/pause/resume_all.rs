@@ -7,14 +7,13 @@ use outbox_ops::{
 };
 use serde::Serialize;
 
+use super::in_all_sources::InAllSources;
 use super::{by_owner, whose};
-use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Summary};
 use crate::args;
 use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::Output;
-use crate::prompt::{ask, can_ask};
 
 /// What a resume did in one source, or would do.
 #[derive(Clone, Serialize)]
@@ -35,33 +34,14 @@ pub(super) async fn run(
     output: Output,
 ) -> Result<Exit, Failure> {
     let resume = &args.request;
-    if !args.dry_run && !resume.yes && !can_ask() {
-        return Err(Failure::usage("not a terminal: pass --yes to confirm the resume"));
-    }
-
-    let show = |all: Summary<SourceResume>, verb: &str| {
-        let totals = totals(&all, verb, what);
-        let all = all.expecting_any(|it| it.resumed, "no source has anything to resume");
-        all.show(output, Some(totals))
+    let flow = InAllSources::<SourceResume> {
+        verb: "resume",
+        done: "resumed",
+        question: "Resume them?",
+        is_change: |it| it.resumed,
+        totals: &|all, verb| totals(all, verb, what),
     };
-
-    let steering = Steering::open(via).await?;
-    let previews = steering.each(async |backend: &Backend| preview(backend, resume).await).await;
-    if args.dry_run {
-        return show(previews, "dry run: would resume");
-    }
-
-    if !resume.yes && previews.results().any(|it| it.resumed) {
-        let text = previews.text(Some(totals(&previews, "would resume", what)));
-        if !ask(&format!("{text}\nResume them?"))? {
-            return Err(Failure::problem("nothing was resumed"));
-        }
-    }
-
     let change = async |backend: &Backend, preview: &SourceResume| {
-        if !preview.resumed {
-            return Ok(preview.clone());
-        }
         // A yes at the prompt covers only the pause that was listed.
         let listed = preview.pause.as_ref().filter(|_| !resume.yes);
         let paused_since = listed.map(|it| it.since.clone());
@@ -73,7 +53,8 @@ pub(super) async fn run(
         let pause = reply.pause.or_else(|| preview.pause.clone());
         Ok(SourceResume { resumed: reply.resumed, pause, ..*preview })
     };
-    show(steering.each_previewed(&previews, change).await, "resumed")
+    let of_source = async |backend: &Backend| preview(backend, resume).await;
+    flow.run(args, via, output, of_source, change).await
 }
 
 async fn preview(backend: &Backend, resume: &Resume) -> Result<SourceResume, Failure> {

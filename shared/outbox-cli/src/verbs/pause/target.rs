@@ -4,8 +4,8 @@
 use indicatif::ProgressBar;
 use outbox_ops::{Failure, Request, Resume, Resumed, TargetChange};
 
+use super::in_all_sources::InAllSources;
 use super::with_note;
-use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Summary};
 use crate::args::ResumeArgs;
 use crate::backend::Backend;
@@ -75,16 +75,13 @@ async fn in_all_sources(
     output: Output,
 ) -> Result<Exit, Failure> {
     let resume = &args.request;
-    if !args.dry_run && !resume.yes && !can_ask() {
-        return Err(Failure::usage("not a terminal: pass --yes to confirm the resume"));
-    }
-    let show = |all: Summary<Resumed>, verb: &str| {
-        let totals = totals(&all, verb, what, resume);
-        let all = all.expecting_any(|it| it.resumed, "no source has anything to accept");
-        all.show(output, Some(totals))
+    let flow = InAllSources::<Resumed> {
+        verb: "accept",
+        done: "accepted",
+        question: "Accept it?",
+        is_change: |it| it.resumed,
+        totals: &|all, verb| totals(all, verb, what, resume),
     };
-
-    let steering = Steering::open(via).await?;
     let preview = async |backend: &Backend| {
         let request = Resume { is_preview: true, reason: "preview".to_owned(), ..resume.clone() };
         let reply = send(backend, args, request).await?;
@@ -92,24 +89,10 @@ async fn in_all_sources(
         let change = reply.change.filter(|it| !it.is_same);
         Ok(Resumed { resumed: change.is_some(), change, ..reply })
     };
-    let previews = steering.each(preview).await;
-    if args.dry_run {
-        return show(previews, "dry run: would accept");
-    }
-
-    if !resume.yes && previews.results().any(|it| it.resumed) {
-        let text = previews.text(Some(totals(&previews, "would accept", what, resume)));
-        if !ask(&format!("{text}\nAccept it?"))? {
-            return Err(Failure::problem("nothing was accepted"));
-        }
-    }
-    let change = async |backend: &Backend, preview: &Resumed| {
-        if !preview.resumed {
-            return Ok(preview.clone());
-        }
+    let change = async |backend: &Backend, _: &Resumed| {
         send(backend, args, Resume { yes: true, ..resume.clone() }).await
     };
-    show(steering.each_previewed(&previews, change).await, "accepted")
+    flow.run(args, via, output, preview, change).await
 }
 
 async fn send(backend: &Backend, args: &ResumeArgs, resume: Resume) -> Result<Resumed, Failure> {
