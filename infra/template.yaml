@@ -1797,7 +1797,7 @@ Resources:
 
   # --- Alarms ---------------------------------------------------------------------------------------
   #
-  # One alarm per symptom. docs/operations.md says what to do about each, and CONTRIBUTING.md how to add one.
+  # One alarm per symptom. docs/operations.md says what to do about each, and contributing/recipes.md how to add one.
 
   # The state is INSUFFICIENT_DATA before the first run, or if the metrics go to another namespace. The alarm also notifies when its
   # metric stops. That is a backup for RelayNotRunningAlarm, which depends on metric math.

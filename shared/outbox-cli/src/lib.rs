@@ -21,6 +21,15 @@
 //! verbs/enqueue/chunks.rs  where the transactions of an enqueued file end
 //! verbs/verify/alarms.rs   whether the alarms exist, and reach anybody
 //! ```
+//!
+//! # What must stay true
+//!
+//! - Nothing in S3 is changed only because the database lists its location. A copy of the database
+//!   lists the same locations.
+//! - `discard --save` deletes a row only after its file is synced, and only if nothing has written
+//!   to the row since it was read.
+//! - A yes to a purge covers only the outboxes, the retention and the archive that were shown.
+//! - A verb's help lists no option that the verb always refuses.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

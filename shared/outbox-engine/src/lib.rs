@@ -73,7 +73,8 @@
 //! The engine reads tokio's clock, so the unit tests run whole runs in paused time on a store in
 //! memory.
 //!
-//! Start at [`Relay::run`]. ARCHITECTURE.md lists the rules that the engine must keep.
+//! Start at [`Relay::run`]. The engine must keep the rules of ARCHITECTURE.md, and those at the
+//! end of this page.
 //!
 //! # Words
 //!
@@ -119,6 +120,23 @@
 //! engine.rs, destination.rs  what a run leaves for the next
 //! room.rs                    the memory limit
 //! ```
+//!
+//! # What must stay true
+//!
+//! - The engine reaches the database only through `RelayStore`, and times a run by tokio's clock.
+//!   Its unit tests replace both.
+//! - A message that AWS always fails never takes every trial of a breaker, nor keeps the other
+//!   messages of its request from being sent.
+//! - A relay whose own requests keep failing rests, and leaves the messages to the other relays. No
+//!   rest delays the trial of an open breaker.
+//! - A woken run never lingers or starts extra relays.
+//! - Every poll checks the relay's targets (`sql/schema/targets.sql`). A refused relay claims,
+//!   expires and records nothing for that destination, except its refusal.
+//! - Only the database's clock makes a message expire, or ends its hold (`end_holds.sql`). The
+//!   relay's own clock can only release it.
+//! - A run from which row security may hide messages sends what it sees, and is then recorded as
+//!   failed.
+//! - A delayed wake is recorded after it is sent, so a crash adds a wake instead of losing one.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

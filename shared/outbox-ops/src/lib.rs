@@ -33,6 +33,27 @@
 //! erase.rs           when an erasure is complete
 //! give_up.rs         which failures a give-up takes (status/verdict/consumers.rs: which are problems)
 //! ```
+//!
+//! # What must stay true
+//!
+//! - `outbox status`, `doctor` and the bookmark's start read a limited number of table pages,
+//!   however many messages are delayed or dead. Only the comparison of a bookmark with the table
+//!   reads them all. A cut count says so, and status is never healthy while a message is overdue or
+//!   keeps failing in a consumer.
+//! - `list`, `redrive`, `discard` and `replay` share one selection (`selection.sql`). A filter is
+//!   applied or refused, also during an upgrade.
+//! - A statement that changes messages records their ids in `audit.changed_ids`. A history states
+//!   only what those, or a row's other columns, prove. `show/replays_of.sql` derives replays, so it
+//!   must select as `walk.sql` and `outbox.step_replay` do.
+//! - A resume ends another operator's pause only with a yes. A yes at a prompt or in the console
+//!   covers only the pause that was shown.
+//! - A purge announces an upload before it reads the messages, and an erasure waits for it.
+//! - An unset value never keeps less than the outbox's record says. `purge/terms.rs` chooses for
+//!   every purge.
+//! - A purge deletes no id that an unfinished replay has yet to read, and archives nothing among
+//!   large bodies.
+//! - A purge records the latest time of sending in an object before it deletes the rows. A replay
+//!   lists the archive only after its start.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

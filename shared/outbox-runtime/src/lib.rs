@@ -23,6 +23,10 @@
 //! telemetry/metrics/table.rs      each metric's name and unit
 //! telemetry/metrics/selection.rs  which metrics a lean setup writes
 //! ```
+//!
+//! # What must stay true
+//!
+//! - Database credentials are fetched only to open a connection.
 
 pub mod advice;
 pub mod aws_access;

@@ -28,6 +28,16 @@
 //! scheduler/health.rs   whether a run fails
 //! scheduler/limits.rs   the numbers for sweeps, wakes and outages
 //! ```
+//!
+//! # What must stay true
+//!
+//! - An engine serves one outbox. Its store and its destinations are made from the same source, and
+//!   shared destinations have no target until a source is chosen. A wake only selects among the
+//!   listed sources.
+//! - With sources, every connection belongs to a slot of its server, and none outlives the work on
+//!   that server. Only the rare comparison of two sources' outboxes connects without a slot, and it
+//!   has one connection for each server (`spare.rs`). A service's purge also
+//!   opens one with the relay's login, to compare the outboxes.
 
 #![expect(missing_docs, reason = "an internal crate explains only what its names don't say")]
 

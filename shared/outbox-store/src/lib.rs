@@ -40,6 +40,16 @@
 //! schema/catalog.rs           what doctor compares, and what migrate repairs
 //! schema/set_up/obstacles.rs  missing privileges, found before a deploy
 //! ```
+//!
+//! # What must stay true
+//!
+//! - A store changes a session's settings only in its own pool, on a connection that has a session
+//!   to itself. Only prepared statements run under them.
+//! - Behind a transaction pooler, no query depends on session state. Behind any pooler, a prepared
+//!   statement has a signature, so that no other can run in its place. `outbox enqueue` closes its
+//!   statement before each transaction ends. The trigger of commit order uses session state only to
+//!   recognise the id that its own statement drew, which works through a pooler.
+//! - A `FATAL` answer to a statement is a lost connection, whatever its code.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

@@ -20,6 +20,12 @@
 //! outcome.rs                         retry or dead, and whether a failure uses up an attempt
 //! policy.rs                          the defaults, and how many failures open a circuit breaker
 //! ```
+//!
+//! # What must stay true
+//!
+//! - Every release computes the same digest for the same settings of a relay.
+//! - Consumers recognise the `CloudEvents` envelope by its fields, their order and its time format,
+//!   so these must not change.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

@@ -32,7 +32,11 @@ fn every_alarm_is_named_in_the_dashboard_terraform_cdk_outbox_verify_and_the_man
             }
         }
     }
-    assert!(missing.is_empty(), "see \"Add an alarm\" in CONTRIBUTING.md\n{}", missing.join("\n"));
+    assert!(
+        missing.is_empty(),
+        "see \"Add an alarm\" in contributing/recipes.md\n{}",
+        missing.join("\n")
+    );
 }
 
 fn places_of_every_alarm(id: &str, name: &str) -> Vec<Place> {
