@@ -11,7 +11,8 @@ from outbox_deploy.template import template_defaults, value_problem
 from test_deploy import INFRA, TEMPLATE
 
 ROOT = INFRA.parent
-PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "UPGRADING.md", *ROOT.glob("docs/**/*.md"), *INFRA.glob("*/README.md")]
+PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "UPGRADING.md", *ROOT.glob("docs/**/*.md")]
+PAGES += [INFRA / "deploy-script.md", *INFRA.glob("*/README.md")]
 NAMES = template_defaults(TEMPLATE).keys()
 COMMAND = re.compile(r"(?:uv run --script |python3 |\./)(?:[\w/-]+/)?deploy (.+)")
 PARAMETERS = re.compile(rf"""(?:--parameter-overrides )?(["']?(?:{"|".join(NAMES)})=.*)""")

@@ -80,5 +80,5 @@ class Pipeline(Team):
         self.deploys(f"{AGREED} {SET} DatabaseAuth=secret")
         resources = [*expanded()["Resources"].values(), *json.loads(self.aws.templates["outbox-setup"])["Resources"].values()]
         needed = {one["Type"].split("::")[1].lower() for one in resources if one["Type"].startswith("AWS::")}
-        [statement] = json.loads(re.findall(r"(?s)```json\n(.*?)```", (DOCS / "reference/deploy-script.md").read_text())[0])["Statement"]
+        [statement] = json.loads(re.findall(r"(?s)```json\n(.*?)```", (INFRA / "deploy-script.md").read_text())[0])["Statement"]
         self.assertLessEqual(needed, {action.partition(":")[0] for action in statement["Action"]})

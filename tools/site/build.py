@@ -18,7 +18,7 @@ from render import code_block, render
 STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 # Other pages are for contributors, or mention every feature, and would crowd the search.
-SEARCHED = ["docs", "SECURITY.md", "examples"]
+SEARCHED = ["docs", "SECURITY.md", "examples", "sql/switch", "infra/deploy-script.md"]
 FOR_USERS_TO_COPY = ["examples", "sql/switch"]
 
 

@@ -114,7 +114,7 @@ nav:
       - Rules for sources: many-outboxes/source-rules.md
   - Migrating:
       - From a publish call: migrating/direct-publish.md
-      - From another outbox: migrating/another-outbox.md
+      - From another outbox: repository/sql/switch/README.md
   - Reference:
       - How it behaves:
           - Guarantees: reference/guarantees.md
@@ -123,12 +123,11 @@ nav:
           - Limits and format: reference/limits.md
           - Received messages: reference/received-messages.md
           - The inbox: reference/inbox.md
-          - Locking: reference/locks.md
           - The order of commits: reference/commit-order.md
           - Status and alarms: reference/status.md
           - The schema: reference/schema.md
           - Logins, LISTEN and poolers: reference/logins.md
-          - The deploy script's rules: reference/deploy-script.md
+          - The deploy script's rules: repository/infra/deploy-script.md
       - Names and options:
           - Glossary: reference/glossary.md
           - CLI: reference/commands.md
@@ -137,8 +136,7 @@ nav:
           - Template parameters: reference/parameters.md
           - SQL: reference/sql.md
           - Error codes: reference/codes.md
-          - Metrics and spans: reference/metrics.md
-          - Run reports and spans: reference/runs.md
+          - Metrics, reports and spans: reference/metrics.md
       - The project:
           - What is tested: reference/tested.md
           - Downloads: start/downloads.md

@@ -14,7 +14,7 @@ mod debezium;
 mod poller;
 pub(crate) mod views;
 
-const PAGE: &str = "docs/migrating/another-outbox.md";
+const PAGE: &str = "sql/switch/README.md";
 
 /// The *router* is Debezium's outbox event router. Its table may lack the trace context.
 const ROUTERS_TABLE: &str = "CREATE TABLE outboxevent (id uuid PRIMARY KEY DEFAULT gen_random_uuid(),

@@ -5,7 +5,7 @@ use outbox_runtime::METRICS;
 
 use crate::markdown::{self, code, code_list, table};
 
-const INTRO: &str = "# Metrics and spans
+const INTRO: &str = "# Metrics, run reports and spans
 
 The [service](#service) has metrics for Prometheus, and the [functions](#functions) have metrics for CloudWatch.
 [Monitoring](../operating/telemetry.md) says which ones to watch.
@@ -40,6 +40,43 @@ The other alarms' metrics are written only above 0, and the relay's duration fro
 Where data is missing, CloudWatch looks back a few more periods. So `dead-messages`, `dead-waiting`, `held-groups` and
 `relay-duration` can clear that much later, and `relay-duration` can count slow runs that are a few more minutes apart.";
 
+const REPORT: &str = r###"## The run report
+
+Each relay run returns a report and logs it as `run finished`. The table `outbox.run` keeps it:
+
+<!-- Given: three_sent_messages -->
+
+```sh
+psql "$DATABASE_URL" -XAtc "SELECT jsonb_pretty(report - 'by_destination' - 'settings') FROM outbox.run WHERE function = 'relay' ORDER BY id DESC LIMIT 1"
+```
+
+Field | Meaning
+---|---
+`claimed`, `dispatched`, `retried`, `dead`, `released`, `overtaken`, `expired` | Message counts, as in the [metrics](#functions)
+`fenced` | Messages that this run held too long, so that another relay took them over
+`drained` | Whether nothing was left to claim. It can be false during a [long transaction](../operating/long-transactions.md).
+`oldest_due_seconds` | How long the oldest due message had waited when the run ended
+`unknown_destinations` | Up to ten unconfigured destinations with due messages
+`duration_ms` | The run's duration
+`settings` | Only in the table: a [digest of the relay's settings](status.md#relays-that-differ)"###;
+
+const EXPORT: &str = "### Export spans
+
+The service exports no spans. To export those of the relay's Lambda function, build it with OpenTelemetry:
+
+<!-- Not run: make check-features tests this feature. -->
+
+```sh
+cargo lambda build --profile lambda --arm64 --output-format zip -p relay --features otel
+```
+
+Add the [AWS collector layer](https://aws-otel.github.io/docs/getting-started/lambda) to `Layers`, and `AWSXRayDaemonWriteAccess` to
+the relay's role. Spans go to `OTEL_EXPORTER_OTLP_ENDPOINT` (default `http://localhost:4318`) as protobuf over plain HTTP.
+`OTEL_SERVICE_NAME`, `OTEL_RESOURCE_ATTRIBUTES`, `OTEL_TRACES_SAMPLER`, `OTEL_TRACES_SAMPLER_ARG` and `OTEL_SDK_DISABLED` work as
+usual.
+
+Exporting adds at most two seconds to a run.";
+
 pub(crate) fn page() -> String {
     let metrics = METRICS.iter().map(|metric| {
         let dimensions =
@@ -71,11 +108,11 @@ pub(crate) fn page() -> String {
         table(["Metric", "Unit", "Dimensions", "Function", "Meaning"], metrics),
         NOTES.to_owned(),
         LEAN.to_owned(),
+        REPORT.to_owned(),
         "## Spans".to_owned(),
-        format!(
-            "Names follow OpenTelemetry's conventions {CONVENTIONS}. To enable spans, see [Monitoring](../operating/telemetry.md)."
-        ),
+        format!("Names follow OpenTelemetry's conventions {CONVENTIONS}."),
         table(["Span", "Kind", "Covers", "Attributes"], spans),
+        EXPORT.to_owned(),
     ];
     markdown::page(
         "shared/outbox-service/src/metrics/table.rs, shared/outbox-runtime/src/telemetry/metrics/table.rs or shared/outbox/src/telemetry.rs",
