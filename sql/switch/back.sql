@@ -1,5 +1,5 @@
 -- Removes the trigger of poller.sql or debezium.sql. New rows wait for your old publisher again, and the relay sends what it already has.
--- The steps are in docs/migrating/another-outbox.md#going-back.
+-- The steps are in sql/switch/README.md#going-back.
 DO $back$
 DECLARE
     my_table regclass;

@@ -1,5 +1,5 @@
 -- Does the work of Debezium's event router for each new row: it enqueues the row as it was inserted.
--- Edit the names and the two numbered places. The steps are in docs/migrating/another-outbox.md.
+-- Edit the names and the two numbered places. The steps are in sql/switch/README.md.
 -- This is one statement, so nothing has changed if it fails.
 DO $switch$
 DECLARE
@@ -34,7 +34,7 @@ IF to_regnamespace(my_schema) IS NOT NULL THEN
     RAISE 'nothing was changed: a table is switched already, and its trigger needs the schema %', my_schema
         USING HINT = 'Do not drop that schema. A second table needs another my_schema, and that name in its copy of back.sql.';
 ELSIF (SELECT relkind = 'v' FROM pg_class WHERE oid = my_table) THEN
-    RAISE 'not switched: % is a view', my_table USING HINT = 'See docs/migrating/another-outbox.md#convert-a-view';
+    RAISE 'not switched: % is a view', my_table USING HINT = 'See sql/switch/README.md#convert-a-view';
 ELSIF names IS NOT NULL THEN
     RAISE 'not switched: this file does not list these columns of %: %', my_table, names
         USING HINT = 'If your connector uses one, carry that over to place 2. Then list each at place 1.';

@@ -1,5 +1,5 @@
 -- Does your poller's work for each new row: at the commit, it marks the row and enqueues it.
--- Edit the names and the four numbered places. The steps are in docs/migrating/another-outbox.md.
+-- Edit the names and the four numbered places. The steps are in sql/switch/README.md.
 -- This is one statement, so nothing has changed if it fails.
 DO $switch$
 DECLARE
@@ -37,7 +37,7 @@ IF to_regnamespace(my_schema) IS NOT NULL THEN
     RAISE 'nothing was changed: a table is switched already, and its trigger needs the schema %', my_schema
         USING HINT = 'Do not drop that schema. A second table needs another my_schema, and that name in its copy of back.sql.';
 ELSIF (SELECT relkind = 'v' FROM pg_class WHERE oid = my_table) THEN
-    RAISE 'not switched: % is a view', my_table USING HINT = 'See docs/migrating/another-outbox.md#convert-a-view';
+    RAISE 'not switched: % is a view', my_table USING HINT = 'See sql/switch/README.md#convert-a-view';
 ELSIF row_security_active(my_table) THEN
     RAISE 'not switched: row security can hide rows of % from %', my_table, current_user
         USING HINT = 'Use a login with BYPASSRLS, or let your poller call outbox.enqueue.';
