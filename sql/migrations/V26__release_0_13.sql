@@ -245,11 +245,11 @@ BEGIN
                 HINT = format('If you renamed or moved that table, undo that. Otherwise grant your producers their own rights on the view, and run '
                               || '`REVOKE ALL ON %s FROM %s CASCADE` as its owner. Then migrate again.', exposed.view_name, exposed.roles);
         ELSIF FOUND THEN
-            -- The page's name is in two parts, or it would be taken for the schema's. With -1, psql 14 would commit without a missing file.
+            -- With -1, psql 14 would commit without a missing file.
             RAISE object_not_in_prerequisite_state USING
                 MESSAGE = format('the view %s lets these roles read or insert rows that its old table %s denies them: %s',
                                  exposed.view_name, exposed.table_name, exposed.roles),
-                HINT = format('Edit sql/switch/%1$s as docs/migrating/another-outbox' || '.md#convert-a-view says. In that folder, run '
+                HINT = format('Edit sql/switch/%1$s as sql/switch/README.md#convert-a-view says. In that folder, run '
                               || '`psql "$DATABASE_URL" -v ON_ERROR_STOP=1 -c ''%2$s'' -f %1$s -c ''%3$s''`. Then migrate again.',
                               exposed.file,
                               replace(format('BEGIN; SET LOCAL lock_timeout = 3000; DROP VIEW %s; ALTER TABLE %s RENAME TO %s',
