@@ -40,7 +40,7 @@ The other alarms' metrics are written only above 0, and the relay's duration fro
 Where data is missing, CloudWatch looks back a few more periods. So `dead-messages`, `dead-waiting`, `held-groups` and
 `relay-duration` can clear that much later, and `relay-duration` can count slow runs that are a few more minutes apart.";
 
-const REPORT: &str = r###"## The run report
+const REPORT: &str = r#"## The run report
 
 Each relay run returns a report and logs it as `run finished`. The table `outbox.run` keeps it:
 
@@ -58,7 +58,7 @@ Field | Meaning
 `oldest_due_seconds` | How long the oldest due message had waited when the run ended
 `unknown_destinations` | Up to ten unconfigured destinations with due messages
 `duration_ms` | The run's duration
-`settings` | Only in the table: a [digest of the relay's settings](status.md#relays-that-differ)"###;
+`settings` | Only in the table: a [digest of the relay's settings](status.md#relays-that-differ)"#;
 
 const EXPORT: &str = "### Export spans
 
