@@ -32,13 +32,11 @@ impl Part {
     /// The page of the part's table, and that of its details if it has some.
     pub(crate) fn pages(self) -> &'static [Page] {
         match self {
-            Self::Counts | Self::Storage | Self::Enqueue | Self::Live | Self::LambdaPurge => {
-                &[Page::Manual]
-            }
+            Self::Storage | Self::Enqueue | Self::Live | Self::LambdaPurge => &[Page::Manual],
             Self::Load => &[Page::Manual, Page::Peers],
             Self::Lambda => &[Page::Manual, Page::Maintainers],
             Self::CatchUp => &[Page::Peers],
-            Self::Pinned | Self::CommitOrder => &[Page::Maintainers],
+            Self::Counts | Self::Pinned | Self::CommitOrder => &[Page::Maintainers],
         }
     }
 

@@ -10,11 +10,10 @@ use crate::table::Table;
 /// Gives the figure of a name, at the size with an index in [`SIZES_MB`].
 type Figures<'a> = &'a dyn Fn(usize, &str) -> Spread;
 
-const FOR_MANUAL: [(&str, &str); 6] = [
+const FOR_MANUAL: [(&str, &str); 5] = [
     ("linger_p50_ms", "Lingering at 5 a second: median latency, ms"),
     ("linger_p99_ms", "Lingering at 5 a second: 99th percentile, ms"),
     ("thawed_latency_ms", "Woken after a minute: latency, ms"),
-    ("cold_latency_ms", "Woken with a cold start: latency, ms"),
     ("backlog_per_second", "Backlog: messages a second"),
     ("backlog_peak_mib", "Backlog: peak memory, MiB"),
 ];
