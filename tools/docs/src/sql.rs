@@ -24,11 +24,14 @@ This page lists every table, view, function and trigger that is not in the [SQL 
 
 const PUBLIC_TABLES: &str = "## Public tables and views
 
-Later releases keep these and the public functions working, and may add columns. In psql, `\\d+ outbox.message` explains each column.";
+Later releases keep these and the public functions working, and may add columns. In psql, `\\d+ outbox.message` explains each column.
+
+A producer may not read the views. With `GRANT SELECT ON outbox.message_status TO shop_app`, it can query every message's state. That view has groups
+and correlation ids, but no payloads or headers.";
 
 const PUBLIC_FUNCTIONS: &str = "## Public functions
 
-Arguments in brackets are optional. In `enqueue`, the group and the correlation id may also be a number or a UUID.";
+Arguments in brackets are optional. In `enqueue`, the group and the correlation id may also be a number or a UUID. `enqueue_strict` is another name for `enqueue`.";
 
 const KEPT: &str = "## Kept for stored SQL
 
@@ -88,7 +91,7 @@ pub(crate) fn pages(yaml: &str, catalog: &str) -> anyhow::Result<[String; 2]> {
         PUBLIC_FUNCTIONS.to_owned(),
         table(
             ["Function", "What it does"],
-            functions.iter().filter(|it| !it.is_fallback()).map(function),
+            functions.iter().filter(|it| it.has_row()).map(function),
         ),
     ];
     let internals = [
@@ -151,7 +154,7 @@ fn described(objects: &[&Object]) -> String {
 
 impl Object {
     /// The comment in the manual's terms. Two comments call a duplicate "a copy", and changing them
-    /// takes a schema version.
+    /// takes a schema version. The manual also leaves out `is_strict`, which callers never need.
     fn purpose(&self) -> String {
         self.comment
             .replace(
@@ -159,6 +162,7 @@ impl Object {
                 "so that a duplicate has no second effect",
             )
             .replace("false for a copy", "false for a duplicate")
+            .replace(" is_strict has no effect.", "")
     }
 
     /// The name without a function's arguments.
@@ -175,9 +179,10 @@ impl Object {
         self.comment.starts_with(&format!("outbox.{} for ", self.short_name()))
     }
 
-    /// These overloads only help Postgres with a correlation id of another type.
-    fn is_fallback(&self) -> bool {
-        self.signature().contains("fallback_text")
+    /// Overloads with `fallback_text` only help Postgres with a correlation id of another type, and
+    /// `enqueue_strict` is only another name.
+    fn has_row(&self) -> bool {
+        !self.signature().contains("fallback_text") && self.short_name() != "enqueue_strict"
     }
 
     /// A function's arguments and result. Optional arguments are in brackets, and an overload
@@ -193,7 +198,9 @@ impl Object {
         let more = if has_more { ", ..." } else { "" };
         let result = between(&self.definition, " RETURNS ", "\n");
         let signature = format!("{}({shown}{more}) RETURNS {result}", self.short_name());
-        signature.replace("timestamp with time zone", "timestamptz")
+        signature
+            .replace("timestamp with time zone", "timestamptz")
+            .replace(", [is_strict boolean]", "")
     }
 
     /// When a trigger fires: `AFTER UPDATE on outbox.message`.
