@@ -35,6 +35,19 @@ fn every_reference_to_a_page_resolves() {
     assert!(broken.is_empty(), "broken references: {broken:#?}");
 }
 
+#[test]
+fn every_sqlstate_of_our_own_is_among_the_error_codes() {
+    let schema = &FILES["sql/schema.sql"];
+    let raised = schema.split("RAISE SQLSTATE '").skip(1).filter_map(|it| it.split('\'').next());
+    // The schema catches OB001 itself.
+    let codes: BTreeSet<_> = raised.filter(|code| *code != "OB001").collect();
+    assert!(codes.contains("OB002"), "{codes:?}");
+    for code in codes {
+        let has_row = FILES["docs/reference/codes.md"].contains(&format!("\n|`{code}`|"));
+        assert!(has_row, "add {code} to tools/docs/src/codes.rs");
+    }
+}
+
 /// A page may leave out the start of a path: a reader still finds `claim.sql`.
 #[test]
 fn every_named_source_file_exists() {
@@ -64,7 +77,6 @@ fn every_file_named_in_a_crates_header_exists() {
 
 /// Names of AWS and Spring that only the pages use.
 const FOREIGN: &[&str] = &[
-    "AWSXRayDaemonWriteAccess",
     "BeginTransactionAsync",
     "CommitAsync",
     "CreateChangeSet",

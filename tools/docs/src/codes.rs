@@ -9,7 +9,7 @@ const SOURCE: &str = "shared/outbox-ops/src/meaning.rs";
 
 const INTRO: &str = "# Error codes
 
-Search this page for a message's `last_error_code` or a [failed run](#failed-runs)'s `error.type`. A `*` matches any ending.
+Search this page for a message's `last_error_code`, a [failed run](#failed-runs)'s `error.type`, or [your application's SQLSTATE](#in-your-application). A `*` matches any ending.
 A code's class decides whether the relay [retries the message](../guides/retries.md).
 The findings of `outbox status` are in [Status and alarms](status.md).
 
@@ -28,6 +28,22 @@ const RUNS: &str = "## Failed runs
 The code is `error.type` in the log and `errorType` in Lambda's response. Five-character codes are Postgres SQLSTATEs.
 A relay can also fail with a [RelayFault](#relayfault) code, and a purge with an S3 code from its [archive](../operating/archive.md).";
 
+const APPLICATIONS: &str = "## In your application
+
+The outbox's SQL raises these SQLSTATEs, and each aborts your transaction. A consumer's log has [further codes](inbox.md#log-lines-and-error-codes).
+
+|Code|Meaning|Action|
+|---|---|---|
+|`22023`|The message breaks a [limit](limits.md), or another argument is invalid.|Correct the call. A retry won't help.|
+|`23502`, `23514`|A plain `INSERT` breaks a limit.|Correct the row.|
+|`OB002`|The `message_id` already names a message of another type.|[Give each event its own id](../guides/producers.md#idempotent-enqueue).|
+|`OB003`|The schema was renamed or copied.|[Migrate it](schema.md#renaming-or-copying-the-schema).|
+|`OB004`|A handler calls `receive`, which its inbox has done already.|Remove that call.|
+|`40001`, `40P01`|The transaction conflicts with another one.|Repeat the whole transaction.|
+|`42501`|The login lacks its role, or `USAGE` on the schema.|Run `outbox doctor` with that login.|
+|`55006`|After an enqueue with a group, the transaction truncates, alters, indexes or drops `outbox.message`.|Run `SET CONSTRAINTS ALL IMMEDIATE` first, or use `DELETE`.|
+|`25006`|The transaction became read-only after an enqueue, and needs [new ids](commit-order.md#new-ids-at-the-commit).|Remove `SET TRANSACTION READ ONLY`.|";
+
 /// Only release 0.1.0 gave messages a code of this class, so the upgrade notes explain it.
 const RETIRED: &str = "Unknown destination";
 
@@ -38,6 +54,7 @@ pub(crate) fn page() -> anyhow::Result<String> {
         blocks.extend([format!("## {}", class.name), class.handling.to_owned(), codes(class.rows)]);
     }
     blocks.extend([EXCEPTIONS.to_owned(), RUNS.to_owned(), codes(RUN_FAILURES)]);
+    blocks.push(APPLICATIONS.to_owned());
     Ok(markdown::page(SOURCE, &blocks))
 }
 
