@@ -27,12 +27,31 @@ fn every_reference_to_a_page_resolves() {
     let mut broken = Vec::new();
     for (path, text) in FILES.iter().filter(|(path, _)| !is_history(path)) {
         for word in words(text, "/.-#").map(|word| word.trim_end_matches('.')) {
-            if word.starts_with("docs/") && word.contains(".md") && !resolves("README.md", word) {
+            let is_page = ["docs/", "sql/switch/"].iter().any(|it| word.starts_with(it));
+            if is_page && word.contains(".md") && !resolves("README.md", word) {
                 broken.push(format!("{path}: {word}"));
             }
         }
     }
     assert!(broken.is_empty(), "broken references: {broken:#?}");
+}
+
+/// Under a guarantee, a line such as ``- [`NAME`](FILE)`` links to a test.
+#[test]
+fn every_guarantee_links_to_a_test_in_the_file_that_has_it() {
+    let list = FILES["docs/reference/guarantees.md"].split("\n## ").next().unwrap();
+    let mut n_tests: Vec<usize> = Vec::new();
+    for line in list.lines() {
+        if line.starts_with(|c: char| c.is_ascii_digit()) {
+            n_tests.push(0);
+        } else if let Some(link) = line.trim_start().strip_prefix("- [`") {
+            let (name, path) = link.trim_end_matches(')').split_once("`](../../").unwrap();
+            let has_test = FILES.get(path).is_some_and(|it| it.contains(&format!("fn {name}(")));
+            assert!(has_test, "{path} has no test {name}");
+            *n_tests.last_mut().unwrap() += 1;
+        }
+    }
+    assert!(n_tests.len() > 10 && !n_tests.contains(&0), "tests of each guarantee: {n_tests:?}");
 }
 
 #[test]
