@@ -27,7 +27,7 @@ const PUBLIC_TABLES: &str = "## Public tables and views
 Later releases keep these and the public functions working, and may add columns. In psql, `\\d+ outbox.message` explains each column.
 
 A producer may not read the views. With `GRANT SELECT ON outbox.message_status TO shop_app`, it can query every message's state. That view has groups
-and correlation ids, but no payloads or headers.";
+and correlation ids, but no payloads or headers. Expect a note of `outbox doctor` about that grant.";
 
 const PUBLIC_FUNCTIONS: &str = "## Public functions
 
