@@ -136,7 +136,7 @@ impl GiveUp {
         let problem = if [message_type, code, sent_by].into_iter().flatten().any(String::is_empty) {
             "a filter is empty: give it a value, or leave it out"
         } else if !self.dry_run && !has_filter {
-            "select the messages by `message_id`, `type` or `code`"
+            "select the messages by `message_id`, `message_type` or `code`"
         } else if !self.dry_run && self.reason.trim().is_empty() {
             "giving a message up needs a reason for the audit log, for example `reason` \"order is void\""
         } else {
