@@ -4,7 +4,7 @@
 //! outbox gets a whole run.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -68,8 +68,6 @@ pub struct Visitor<P> {
     engines: RefCell<VecDeque<CachedEngine<P>>>,
     /// By source, if any destination refused the relay in the last visit.
     refused: RefCell<BTreeMap<String, Vec<RefusedTarget>>>,
-    /// The sources whose last count of dead messages failed.
-    uncounted: RefCell<BTreeSet<String>>,
 }
 
 struct CachedEngine<P> {
@@ -113,8 +111,8 @@ pub struct VisitReport {
     pub is_recorded: bool,
     /// Whether it failed because the database is read-only.
     pub is_read_only: bool,
-    /// The dead messages that wait for an operator, if it has counted them. A count that has failed
-    /// twice in a row gives 1.
+    /// The dead messages that wait for an operator, if it has tried to count them. A count that
+    /// fails twice gives 1.
     pub n_dead_waiting: Option<u64>,
 }
 
@@ -140,7 +138,6 @@ impl<P: Publish + Clone> Visitor<P> {
             claimed_by,
             engines: RefCell::default(),
             refused: RefCell::default(),
-            uncounted: RefCell::default(),
         }
     }
 
@@ -200,8 +197,7 @@ impl<P: Publish + Clone> Visitor<P> {
 
         let has_deaths = visited.report.counts.dead > visited.report.expired;
         if visited.is_served() && (options.counts_dead || has_deaths) {
-            let counted = self.query(&options, Box::pin(store.count_dead_waiting())).await;
-            visited.n_dead_waiting = self.dead_waiting(options.visit.source.to_string(), counted);
+            visited.n_dead_waiting = Some(self.count_dead_waiting(&options, &store).await);
         }
 
         store.finish_cancels(self.time_left(&options).min(TIME_TO_CANCEL)).await;
@@ -210,24 +206,16 @@ impl<P: Publish + Clone> Visitor<P> {
     }
 
     /// The alarm takes a missing value for 0, so a count that keeps failing must say that one may wait.
-    /// A single failure, such as during a migration, is no reason for an alarm.
-    fn dead_waiting(
-        &self,
-        source: String,
-        counted: Result<u64, outbox_store::Error>,
-    ) -> Option<u64> {
-        let mut uncounted = self.uncounted.borrow_mut();
-        match counted {
-            Ok(n_waiting) => {
-                uncounted.remove(&source);
-                Some(n_waiting)
-            }
-            Err(error) => {
-                tracing::warn!(error.r#type = error.code(), "could not count the dead messages");
-                let is_first = uncounted.insert(source);
-                (!is_first).then_some(1)
-            }
+    /// A single failure, such as behind a migration's lock, is no reason for an alarm.
+    async fn count_dead_waiting(&self, options: &VisitOptions<'_>, store: &Store) -> u64 {
+        let count = || self.query(options, Box::pin(store.count_dead_waiting()));
+        if let Ok(n_waiting) = count().await {
+            return n_waiting;
         }
+        count().await.unwrap_or_else(|error| {
+            tracing::warn!(error.r#type = error.code(), "could not count the dead messages");
+            1
+        })
     }
 
     /// When the outbox needs its next visit after this one. See [`Store::next_wake`].

@@ -69,21 +69,15 @@ async fn a_sweep_adds_up_those_of_idle_sources() {
 
 /// Of an idle source's queries, only the count needs the column `dead_reason`.
 #[tokio::test]
-async fn a_count_that_fails_twice_in_a_row_reports_one_for_its_source() {
+async fn a_count_that_keeps_failing_reports_one_for_its_source() {
     let (db, endpoint) = (tenants(&["acme", "globex"]).await, Endpoint::start());
     let url = db.url_as("outbox_relay").await;
     let relay = Function::start(for_sources("relay", &url, &endpoint, None)).await;
     let breaks = |tenant| format!("ALTER TABLE {tenant}.message RENAME dead_reason TO hidden;");
     let mends = |tenant| format!("ALTER TABLE {tenant}.message RENAME hidden TO dead_reason;");
-    for change in [
-        breaks("acme"),
-        breaks("globex"),
-        String::new(),
-        mends("acme") + &mends("globex"),
-        breaks("acme"),
-    ] {
+    for change in [breaks("acme"), breaks("globex"), mends("acme") + &mends("globex")] {
         db.run(&change).await;
         relay.invoke(&json!({}), MINUTE).await.unwrap();
     }
-    assert_eq!(of_each_run(&relay).await, [None, Some(1), Some(2), None, None]);
+    assert_eq!(of_each_run(&relay).await, [Some(1), Some(2), None]);
 }
