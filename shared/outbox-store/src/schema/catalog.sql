@@ -52,7 +52,8 @@ WITH place AS (
     UNION ALL
     SELECT 4, 'statistics', c.name, c.table_name,
            CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_stats AS s
-                             WHERE s.schemaname = $1::text::name AND s.tablename = c.table_name::name AND s.attname = c.attname)
+                             WHERE s.schemaname = $1::text::name AND s.tablename = c.table_name::name AND s.attname = c.attname
+                               AND num_nonnulls(s.most_common_vals, s.histogram_bounds, s.most_common_elems) > 0)
                 THEN 'off, with old samples' ELSE 'off' END,
            NULL, NULL, NULL, NULL
     FROM columns AS c

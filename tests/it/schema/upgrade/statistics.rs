@@ -7,6 +7,7 @@ use url::Url;
 use super::{ENQUEUE, Tool, at_version, run_psql};
 use crate::cli::replay::reply;
 use crate::repository::markdown::page;
+use crate::schema::repair::doctor;
 
 /// Puts the word "private" into every column that holds users' text.
 const USE: &str = r#"
@@ -54,6 +55,8 @@ async fn upgraded_by_an_owner(earlier_use: &str) -> Database {
 #[tokio::test]
 async fn groups_that_are_first_used_after_an_owners_upgrade_get_no_statistics() {
     let db = upgraded_by_an_owner(&format!("{ENQUEUE}; {ENQUEUE}; ANALYZE")).await;
+    let (code, output) = doctor(&db.url_as("outbox_admin").await).await;
+    assert!(code == Some(0) && !output.contains("samples"), "{output}");
     db.run(USE).await;
     assert_eq!(sampled(&db).await, [""; 0]);
 }
