@@ -199,7 +199,11 @@ impl<D: AsyncFn(&Outbox, &Store) -> Result<bool, Failure>, P: Fn(u64, u64)> Swee
         let report = PurgeReport::default();
         let mut turn = Turn { settings, run_by, start, outbox, store, pass, report };
 
-        if visit.cause == VisitCause::Sweep && !(self.is_due)(outbox, store).await? {
+        // Every turn chooses its terms anew, and an operator has confirmed only the counted ones.
+        let is_confirmed = matches!(start, Start::ByHand { counted_at: Some(_), .. });
+        if (visit.cause == VisitCause::Sweep || is_confirmed)
+            && !(self.is_due)(outbox, store).await?
+        {
             return turn.sit_out().await.map(|()| VisitOutcome::DONE);
         }
 
