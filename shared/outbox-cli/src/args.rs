@@ -73,7 +73,7 @@ pub(crate) fn program() -> Command {
     globals::with_globals(program)
 }
 
-const GLOBAL: &str = "Global options (outbox --help explains them)";
+const GLOBAL: &str = "Global options";
 
 const SETTINGS_AND_EXIT_CODES: &str = "\
 Settings are environment variables. Set OUTBOX_DATABASE_URL (or DATABASE_URL), and for the relay \

@@ -184,7 +184,7 @@ async fn the_search_by_time_skips_old_ids_and_misses_no_message() {
 }
 
 #[tokio::test]
-async fn the_search_for_a_former_name_ends_only_among_messages_that_were_enqueued_after_it() {
+async fn an_id_is_past_a_time_only_if_twenty_messages_up_to_it_were_enqueued_later() {
     let db = Database::fresh().await;
     // The rename was a day ago. The second run of rows is an import with dates in the future.
     for age in ["2 days", "-1 day", "23 hours 58 minutes", "1 hour"] {

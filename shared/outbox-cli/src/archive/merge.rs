@@ -121,7 +121,8 @@ impl Merge {
         Err(Failure::problem(format!(
             "this replay would lack messages that were archived before this database was copied. If \
              it replaces the original, replay the archive first, with --archive {} --other-outboxes. \
-             Then replay the table, without --archive",
+             Then replay the table, without --archive. If it is only a clone, disown the original \
+             (docs/operating/erasure.md#if-it-exits-1)",
             for_a_shell(&address)
         )))
     }

@@ -56,7 +56,9 @@ pub(super) fn with_globals(program: Command) -> Command {
 }
 
 fn copy_for(verb: &str, global: &Arg) -> Arg {
-    let (access, arg) = (Access::of_verb(verb), global.clone().long_help(None::<&'static str>));
+    let access = Access::of_verb(verb);
+    let arg = global.clone().long_help(None::<&'static str>);
+    let arg = arg.help_heading("Global options (outbox --help explains them)");
     match global.get_id().as_str() {
         "via" => arg.hide(access != Access::DirectOrVia),
         "source" => arg.hide(access == Access::NoDatabase),
