@@ -11,8 +11,8 @@ from outbox_deploy.template import template_defaults, value_problem
 from test_deploy import INFRA, TEMPLATE
 
 ROOT = INFRA.parent
-PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "UPGRADING.md", *ROOT.glob("docs/**/*.md")]
-PAGES += [INFRA / "deploy-script.md", *INFRA.glob("*/README.md")]
+OTHER_PAGES = ["README.md", "CHANGELOG.md", "UPGRADING.md", "infra/deploy-script.md", "examples/sandbox/README.md", "tools/release/README.md"]
+PAGES = [*(ROOT / name for name in OTHER_PAGES), *ROOT.glob("docs/**/*.md"), *INFRA.glob("*/README.md")]
 NAMES = template_defaults(TEMPLATE).keys()
 COMMAND = re.compile(r"(?:uv run --script |python3 |\./)(?:[\w/-]+/)?deploy (.+)")
 PARAMETERS = re.compile(rf"""(?:--parameter-overrides )?(["']?(?:{"|".join(NAMES)})=.*)""")
@@ -46,7 +46,7 @@ class Manual(unittest.TestCase):
 
     def test_the_first_examples_have_the_parameters_of_fast(self) -> None:
         self.assertRegex((ROOT / "README.md").read_text(), "deploy .*--setup fast")
-        pages = ("../docs/deploying/cdk.md", "../docs/deploying/terraform.md")
+        pages = ("cdk/README.md", "terraform/README.md")
         for path in (*pages, "cdk/bin/example.ts", "terraform/examples/minimal/main.tf"):
             example = re.sub("[_'\" ]", "", (INFRA / path).read_text().partition("\n```\n")[0].lower())
             for name, value in SETUPS["fast"].parameters.items():

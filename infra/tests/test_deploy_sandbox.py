@@ -7,7 +7,7 @@ from sandbox import RESOURCES, Sandbox
 from test_deploy import INFRA
 from test_deploy_database import Case
 
-PAGE = (INFRA.parent / "docs/deploying/try-on-aws.md").read_text().replace("\\\n", "")
+PAGE = (INFRA.parent / "examples/sandbox/README.md").read_text().replace("\\\n", "")
 
 
 class Trial(Case):

@@ -1,4 +1,4 @@
-"""The README's consumer as a function on MiniStack, behind a queue's trigger that lacks ReportBatchItemFailures."""
+"""The guide's consumer as a function on MiniStack, behind a queue's trigger that lacks ReportBatchItemFailures."""
 
 import glob
 import io
@@ -15,11 +15,11 @@ from postgres import Postgres
 from steps import eventually, expect, step
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-NAME = "readme-consumer"
+NAME = "guide-consumer"
 ORDERS = [1, 2, 3]
 
 
-def check_readmes_consumer(emulator: Emulator, program: str) -> None:
+def check_guides_consumer(emulator: Emulator, program: str) -> None:
     folder = emulator.home.parent / "consumer"
     folder.mkdir()
     sqs, functions = emulator.client("sqs"), emulator.client("lambda")
@@ -43,7 +43,7 @@ def check_readmes_consumer(emulator: Emulator, program: str) -> None:
         finally:
             functions.delete_event_source_mapping(UUID=trigger)
             functions.delete_function(FunctionName=NAME)
-    step("Behind a default trigger, the README's consumer keeps a failing message, and bills each order once")
+    step("Behind a default trigger, the guide's consumer keeps a failing message, and bills each order once")
 
 
 def create_function_on(emulator: Emulator, queue: str, database_url: str) -> str:
@@ -71,7 +71,7 @@ def allowing(action: str, **fields: object) -> str:
 
 def zipped_consumer() -> bytes:
     """MiniStack runs a function with its own Python, which has psycopg."""
-    [code] = re.findall(r"^```python\n(.*?)^```$", (CHECKOUT / "README.md").read_text("utf-8"), re.MULTILINE | re.DOTALL)
+    code, *_ = re.findall(r"^```python\n(.*?)^```$", (CHECKOUT / "docs/guides/consumers.md").read_text("utf-8"), re.MULTILINE | re.DOTALL)
     sources, content = CHECKOUT / "clients/python/src", io.BytesIO()
     with zipfile.ZipFile(content, "w") as archive:
         archive.writestr("consumer.py", code)

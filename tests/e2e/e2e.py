@@ -14,7 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 import localstack
 from bus_checks import check_classic_bus
-from consumer_checks import check_readmes_consumer
+from consumer_checks import check_guides_consumer
 from deploy_checks import check_four_values, check_passwords, deploying
 from deployment import FUNCTIONS, Stack, packaged
 from emulator import Emulator
@@ -74,7 +74,7 @@ def deployed(emulator, database, zips, architecture, outbox, run):
     with deploying(emulator, build, *deploys), verifying_a_new_stack(emulator, build):
         check_stacks(emulator)
         check_classic_bus(emulator, outbox)
-        check_readmes_consumer(emulator, outbox)
+        check_guides_consumer(emulator, outbox)
         check_wake_ups(emulator, build)
         check_sources(emulator, build)
         check_via(emulator, build)

@@ -13,7 +13,7 @@ from shown_output import check_shown
 from steps import expect, step
 from wake_stack import Build
 
-FIRST_RUN = commands("start/downloads.md", "Deploy a release")
+FIRST_RUN = commands("tools/release/README.md", "Deploy a release")
 
 
 def main(zips: str, architecture: str, outbox: str, *options: str) -> None:
@@ -25,13 +25,13 @@ def main(zips: str, architecture: str, outbox: str, *options: str) -> None:
         release_page(folder / "page") as page,
     ):
         page.publish(build)
-        in_a_clone = commands("deploying/deploy.md", "First run").replace("infra/", "outbox-release/")
+        in_a_clone = commands("docs/deploying/deploy.md", "First run").replace("infra/", "outbox-release/")
         expect(FIRST_RUN.endswith(in_a_clone), "the deploy guide and the installation page show different first runs.")
         machine = Machine(shop, build, page)
         deployed = first_deploy(machine, FIRST_RUN)
         step("With only curl, tar and uv, the guide's commands download a release, deploy it and verify it")
 
-        with machine.shell(f"{commands('start/downloads.md', 'The CLI')}\n./outbox verify outbox") as command:
+        with machine.shell(f"{commands('tools/release/README.md', 'The CLI')}\n./outbox verify outbox") as command:
             verified = command.finish(0)
         expect("\n0 problems" in verified, f"outbox verify has found problems:\n{verified}")
         step("The release's own CLI verifies the stack")

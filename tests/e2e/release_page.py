@@ -29,7 +29,7 @@ FOR_UV = re.compile(r"UV_.*|SSL_CERT_.*|HTTPS_PROXY", re.IGNORECASE)
 
 def commands(page: str, heading: str) -> str:
     """The first indented block under that heading of the manual."""
-    section = (CHECKOUT / "docs" / page).read_text().split(f"# {heading}\n")[1]
+    section = (CHECKOUT / page).read_text().split(f"# {heading}\n")[1]
     return textwrap.dedent(re.findall(r"(?:^    .*\n)+", section, re.MULTILINE)[0]).strip()
 
 

@@ -17,7 +17,7 @@ from shop import Shop, new_shop
 from steps import expect, step
 from wake_stack import Build
 
-PAGE = (CHECKOUT / "docs/deploying/try-on-aws.md").read_text()
+PAGE = (CHECKOUT / "examples/sandbox/README.md").read_text()
 PREPARE, CREATE, DEPLOY, SEND, RING, DELETE = re.findall(r"(?s)```sh\n(.*?)```", PAGE)
 ALARM = "outbox-trial-relay-not-running"
 

@@ -26,11 +26,11 @@ def check_second_day(emulator: Emulator, old: Build, new: Build, source: Path) -
         first_deploy(machine, FIRST_RUN.replace("latest/download/outbox-release.tar.gz", earlier), *CHOSEN)
 
         move_destination(machine, "second")
-        follow(machine, commands("start/downloads.md", "Upgrade to a release"), "Upgrade the stack", new)
+        follow(machine, commands("tools/release/README.md", "Upgrade to a release"), "Upgrade the stack", new)
         step("The manual's upgrade keeps every parameter, and the destination that a colleague has moved")
 
         move_destination(machine, "third")
-        follow(machine, commands("start/downloads.md", "Roll back to a release").replace("VERSION", version), "DOWNGRADE", old)
+        follow(machine, commands("tools/release/README.md", "Roll back to a release").replace("VERSION", version), "DOWNGRADE", old)
         step(f"The manual's rollback to {version} keeps them too, and that release verifies the stack")
         Stack(emulator.client, "outbox").delete()
 

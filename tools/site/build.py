@@ -18,7 +18,7 @@ from render import code_block, render
 STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 # Other pages are for contributors, or mention every feature, and would crowd the search.
-SEARCHED = ["docs", "SECURITY.md", "examples", "sql/switch", "infra/deploy-script.md"]
+SEARCHED = ["docs", "SECURITY.md", "examples", "sql/switch", "infra/deploy-script.md", "infra/cdk", "infra/compose", "infra/terraform"]
 FOR_USERS_TO_COPY = ["examples", "sql/switch"]
 
 
@@ -47,8 +47,7 @@ class Stage:
             return NOT_SEARCHED + render(title + listing, relink)
         text = file.read_text("utf-8-sig")
         if file.suffix == ".md":
-            is_searched = any(file.is_relative_to(ROOT / path) for path in SEARCHED)
-            return ("" if is_searched else NOT_SEARCHED) + render(text, relink)
+            return ("" if is_for_users(file) else NOT_SEARCHED) + render(text, relink)
         return NOT_SEARCHED + title + code_block(text, file.suffix.removeprefix("."))
 
     def relink(self, file: Path, link: str) -> str | None:
@@ -66,10 +65,14 @@ class Stage:
         return url._replace(path=os.path.relpath(staged_path(target), staged_path(file).parent)).geturl()
 
 
+def is_for_users(page: Path) -> bool:
+    return any(page.is_relative_to(ROOT / path) for path in SEARCHED)
+
+
 def is_needed(target: Path, linked_from: Path) -> bool:
     """Readers need every page and picture, but source code only if the manual names it or they are meant to copy it."""
     is_to_copy = any(target.is_relative_to(ROOT / path) for path in FOR_USERS_TO_COPY)
-    return target.suffix in {".md", *PICTURES} or linked_from.is_relative_to(DOCS) or is_to_copy
+    return target.suffix in {".md", *PICTURES} or is_for_users(linked_from) or is_to_copy
 
 
 def repository_paths() -> set[Path]:

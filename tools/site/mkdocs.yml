@@ -26,30 +26,29 @@ theme:
       scheme: slate
       toggle: { icon: lucide/moon, name: Switch to light }
 
-# The first four sections begin with the reading order of docs/README.md.
+# The section "Getting started" has the reading order of docs/README.md.
 nav:
   - Home: README.md
   - Getting started:
-      - Try it:
-          - Overview: start/fit.md
-          - Installation: start/install.md
-          - Quickstart: start/tutorial.md
-          - Local development: start/develop.md
-      - Learn the basics:
-          - Enqueue messages: guides/producers.md
-          - Message ordering: guides/order.md
-          - Consume messages: guides/consumers.md
-          - Configure destinations: guides/destinations.md
-          - Retries and dead letters: guides/retries.md
-  - Libraries:
+      - Overview: start/fit.md
+      - Installation: start/install.md
+      - Quickstart: start/tutorial.md
       - Python: libraries/python.md
+      - TypeScript: libraries/typescript.md
+      - Consume messages: guides/consumers.md
+      - Message ordering: guides/order.md
+      - Deploy:
+          - Prepare: deploying/prepare.md
+          - A stack on Lambda: deploying/deploy.md
+          - A service: deploying/service.md
+          - Your consumer: deploying/consumer.md
+      - Production checklist: deploying/production.md
+  - More libraries:
       - Django: libraries/django.md
       - SQLAlchemy: libraries/sqlalchemy.md
       - Scoped sessions and Flask: libraries/flask.md
-      - FastAPI: libraries/fastapi.md
       - Celery: libraries/celery.md
-      - Django's tasks: libraries/django-tasks.md
-      - TypeScript: libraries/typescript.md
+      - Django's tasks: repository/examples/django-tasks/README.md
       - Prisma: libraries/prisma.md
       - NestJS: libraries/nestjs.md
       - Rust: libraries/rust.md
@@ -59,31 +58,28 @@ nav:
       - Other stacks: libraries/other-stacks.md
       - Transaction checks: libraries/transactions.md
   - Deploying:
-      - Deploy:
-          - The deploy script: deploying/deploy.md
-          - Verify a stack: deploying/verify.md
+      - The database:
           - Connect to the database: deploying/database.md
           - For the DBA: deploying/dba.md
           - Schema migrations: deploying/migration-tools.md
       - Other ways to deploy:
-          - Try it on AWS: deploying/try-on-aws.md
+          - Try it on AWS: repository/examples/sandbox/README.md
           - Neon, Supabase and other URLs: deploying/public-database.md
           - SAM: deploying/deploy-by-hand.md
-          - CDK: deploying/cdk.md
-          - Terraform: deploying/terraform.md
-          - Kubernetes, ECS or systemd: deploying/service.md
+          - CDK: repository/infra/cdk/README.md
+          - Terraform: repository/infra/terraform/README.md
           - CI/CD pipeline: deploying/pipeline.md
-      - Change it:
+      - Afterwards:
+          - Verify a stack: deploying/verify.md
           - Tuning the stack: deploying/stack.md
           - Wake the relay: deploying/wake-ups.md
           - Upgrade: deploying/upgrade.md
           - Move between a stack and a service: deploying/stack-or-service.md
           - Uninstall: deploying/uninstall.md
   - Operating:
-      - Go live:
+      - On call:
           - Monitoring: operating/telemetry.md
           - Troubleshooting: operations.md
-          - Production checklist: deploying/production.md
       - Incidents:
           - Procedures: operating/procedures.md
           - Web console: operating/console.md
@@ -95,6 +91,10 @@ nav:
           - Failover and restore: operating/restore.md
           - Long transactions: operating/long-transactions.md
   - Guides:
+      - Local development: start/develop.md
+      - Enqueue messages in SQL: guides/producers.md
+      - Configure destinations: guides/destinations.md
+      - Retries and dead letters: guides/retries.md
       - Message lifecycle: guides/states.md
       - Delay and cancel: guides/scheduled.md
       - Messages that expire: guides/expiry.md
@@ -105,7 +105,7 @@ nav:
       - Check receivers: guides/receivers.md
       - Enqueue a file: guides/enqueue-file.md
       - Recipes: guides/recipes.md
-      - Docker Compose: start/docker.md
+      - Docker Compose: repository/infra/compose/README.md
   - Multi-tenant:
       - Many outboxes: many-outboxes/sources.md
       - Producers and consumers: many-outboxes/applications.md
@@ -139,7 +139,6 @@ nav:
           - Metrics, reports and spans: reference/metrics.md
       - The project:
           - What is tested: reference/tested.md
-          - Downloads: start/downloads.md
           - Alternatives: reference/alternatives.md
           - Changelog: repository/CHANGELOG.md
           - Upgrade notes: repository/UPGRADING.md

@@ -16,6 +16,7 @@ from outbox_client import install_sql, testing
 
 from . import servers
 from .clients import CLIENTS, Client
+from .local_servers import Clone, clone_in
 from .queues import Queue
 from .standby import Pair, primary_and_standby
 
@@ -106,3 +107,9 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     subprocess.run([servers.CHECKOUT / "clients/python/build", folder], check=True)
     (wheel,) = folder.iterdir()
     return wheel
+
+
+@pytest.fixture
+def clone(tmp_path: Path) -> Iterator[Clone]:
+    with clone_in(tmp_path / "clone") as clone:
+        yield clone

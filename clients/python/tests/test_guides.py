@@ -80,7 +80,7 @@ def test_the_django_guide_works_and_its_tests_pass_again_on_the_reused_database(
 
 def test_the_recipe_for_djangos_tasks_works(project: Project) -> None:
     follow_guide(project, "django", first_step="python manage.py makemigrations")
-    follow(project, blocks(page("libraries/django-tasks.md")))
+    follow(project, blocks((EXAMPLES / "django-tasks/README.md").read_text("utf-8")))
     project.run("python worker.py")  # As Lambda imports it, before anything has set Django up
     shutil.copy(EXAMPLES / "testing/django/test_tasks.py", project.folder / "shop")
     assert "10 passed" in project.run("pytest --ds config.settings shop/test_tasks.py")
@@ -96,11 +96,11 @@ def test_the_sqlalchemy_guide_works(project: Project, queue: Queue) -> None:
 def test_the_python_pages_consumer_and_its_test_work(empty_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DATABASE_URL", empty_url)
     servers.execute(empty_url, install_sql())
-    servers.execute(empty_url, "CREATE TABLE invoice (order_id int PRIMARY KEY)")
+    servers.execute(empty_url, (EXAMPLES / "quickstart/shop.sql").read_text("utf-8"))
     consumer, test = (code for _, code in blocks(page("libraries/python.md").partition("## Consume")[2]))
     exec(consumer + test, {})
     with psycopg.connect(empty_url) as connection:
-        assert connection.execute("TABLE invoice").fetchall() == [(42,)]
+        assert connection.execute("SELECT order_id FROM invoice").fetchall() == [(42,)]
 
 
 def test_a_django_service_needs_at_most_15_lines() -> None:

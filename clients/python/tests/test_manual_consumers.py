@@ -15,11 +15,10 @@ from . import servers
 from .test_guides import blocks, page
 from .trigger import Trigger
 
-README = (servers.CHECKOUT / "README.md").read_text("utf-8")
 GUIDE = page("guides/consumers.md")
+INTRODUCTION = GUIDE.partition("\n## ")[0]
 FIRST_EXAMPLES = {
-    "README": README,
-    "consumers": GUIDE.partition("\n## ")[0],
+    "consumers": INTRODUCTION,
     "python": page("libraries/python.md").partition("## Consume")[2].partition("\n### ")[0].replace("order.paid", "order.placed"),
 }
 ORDERS = list(range(1, 11))
@@ -93,8 +92,8 @@ def waiting(trigger: Trigger) -> list[int]:
     return [int(record["messageId"]) for record in trigger.queue]
 
 
-def test_the_readmes_consumer_bills_a_duplicate_once(billing: Billing, load: Load) -> None:
-    trigger = Trigger(load(README)["handler"], records([42]) * 2)
+def test_the_guides_consumer_bills_a_duplicate_once(billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(INTRODUCTION)["handler"], records([42]) * 2)
     trigger.deliver()
     assert (billing.connection.execute("SELECT order_id, amount FROM invoice").fetchall(), waiting(trigger)) == ([(42, 30)], [])
 
@@ -131,8 +130,8 @@ def test_a_first_example_keeps_a_message_of_another_type(example: str, billing: 
 
 
 @with_any_trigger
-def test_the_readmes_consumer_keeps_the_order_of_a_fifo_group(reports_failures: bool, billing: Billing, load: Load) -> None:
-    trigger = Trigger(load(README)["handler"], records(fifo=True), reports_failures)
+def test_the_guides_consumer_keeps_the_order_of_a_fifo_group(reports_failures: bool, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(INTRODUCTION)["handler"], records(fifo=True), reports_failures)
     billing.connection.execute(REFUSE_ORDER_2)
     billing.deliver_during_fault(trigger)
     assert billing.invoices() == [1, 3, 5, 7, 9]
@@ -143,8 +142,8 @@ def test_the_readmes_consumer_keeps_the_order_of_a_fifo_group(reports_failures: 
 
 
 @with_any_trigger
-def test_the_readmes_consumer_keeps_what_does_not_fit_in_three_seconds(reports_failures: bool, billing: Billing, load: Load) -> None:
-    trigger = Trigger(load(README)["handler"], records(), reports_failures)
+def test_the_guides_consumer_keeps_what_does_not_fit_in_three_seconds(reports_failures: bool, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(INTRODUCTION)["handler"], records(), reports_failures)
     billing.connection.execute("ALTER TABLE invoice ADD slow text DEFAULT pg_sleep(0.25)::text")
     billing.deliver_during_fault(trigger, timeout_seconds=3)
     assert len(billing.invoices()) < len(ORDERS)
@@ -154,8 +153,8 @@ def test_the_readmes_consumer_keeps_what_does_not_fit_in_three_seconds(reports_f
 
 
 @with_any_trigger
-def test_the_readmes_consumer_keeps_its_batch_while_the_database_is_down(reports_failures: bool, billing: Billing, load: Load) -> None:
-    trigger = Trigger(load(README)["handler"], records(ORDERS[:1]), reports_failures)
+def test_the_guides_consumer_keeps_its_batch_while_the_database_is_down(reports_failures: bool, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(INTRODUCTION)["handler"], records(ORDERS[:1]), reports_failures)
     trigger.deliver()  # The function now has an open connection.
     trigger.queue += records(ORDERS[1:])
 
@@ -173,7 +172,7 @@ def test_the_readmes_consumer_keeps_its_batch_while_the_database_is_down(reports
 
 
 def test_with_the_setting_only_the_failing_message_comes_again(billing: Billing, load: Load) -> None:
-    trigger = Trigger(load(FIRST_EXAMPLES["consumers"], section("Report single failures"))["handler"], records(), reports_failures=True)
+    trigger = Trigger(load(INTRODUCTION, section("Report single failures"))["handler"], records(), reports_failures=True)
     billing.connection.execute(REFUSE_ORDER_2)
     trigger.deliver()
     assert (billing.invoices(), waiting(trigger)) == ([1, *ORDERS[2:]], [2])
@@ -181,7 +180,7 @@ def test_with_the_setting_only_the_failing_message_comes_again(billing: Billing,
 
 @pytest.mark.parametrize(("keeps_order", "invoices"), [(True, [0]), (False, [0, 4])])
 def test_only_powertools_fifo_processor_holds_a_group(keeps_order: bool, invoices: list[int], billing: Billing, load: Load) -> None:
-    module, processor = load(README), SqsFifoPartialProcessor() if keeps_order else BatchProcessor(EventType.SQS)
+    module, processor = load(INTRODUCTION), SqsFifoPartialProcessor() if keeps_order else BatchProcessor(EventType.SQS)
     billing.connection.execute(REFUSE_ORDER_2)
     event = {"Records": records([0, 2, 4], fifo=True)}
     process_partial_response(event, lambda record: module["inbox"].handle(record, module["bill"]), processor)

@@ -12,7 +12,8 @@ from .test_guides import blocks, page
 def test_the_first_enqueue_commits_even_after_an_earlier_query(empty_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DATABASE_URL", empty_url)
     servers.execute(empty_url, install_sql())
-    servers.execute(empty_url, "CREATE TABLE shop_order AS SELECT 42 AS id, false AS is_paid")
+    servers.execute(empty_url, (servers.CHECKOUT / "examples/quickstart/shop.sql").read_text("utf-8"))
+    servers.execute(empty_url, "INSERT INTO shop_order VALUES (42, 'Ada', 30)")
     _, example = blocks(page("libraries/python.md"))[0]
     set_up, block = example.split("\nwith ")
 

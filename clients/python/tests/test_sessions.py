@@ -181,9 +181,9 @@ def test_the_first_message_of_a_plain_program_is_checked(owner_url: str) -> None
 @pytest.fixture
 def api(owner_url: str) -> Iterator[FastAPI]:
     engine = create_engine(make_url(owner_url).set(drivername="postgresql+psycopg"), pool_timeout=10)
-    ((_, recipe),) = blocks(page("libraries/fastapi.md"))
+    ((_, recipe),) = blocks(page("libraries/sqlalchemy.md").partition("\n## FastAPI\n")[2])
     names: dict[str, Any] = {"engine": engine}
-    exec(recipe, names)
+    exec(recipe.replace("from models import engine\n", ""), names)
     api, dependency = FastAPI(), names["SessionDep"]
 
     @api.post("/{ending}", status_code=201)

@@ -128,14 +128,6 @@ test("the guide for Prisma 8 works, in at most 15 lines of the service's own", a
   });
 });
 
-test("the example of the project's README sends its order", async (t) => {
-  const database = await createDatabase();
-  t.after(() => database.drop());
-  await database.owner.query("CREATE TABLE orders (id bigint PRIMARY KEY)");
-  const cwd = createProject("readme", { "src/readme.ts": "" });
-  assert.deepEqual(await runExample("README.md", cwd, database), ['{"id":43,"amount":30}']);
-});
-
 /** Delivers a batch with a bad message twice, then its good message alone, and then an unknown and an ignored type. */
 const INVOKE_CONSUMER = `
 import { sqsRecord } from "outbox-relay-client/testing";

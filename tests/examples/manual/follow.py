@@ -28,9 +28,12 @@ class Reader:
         account = str(random.randrange(10**11, 10**12))
         self.database, self.login = f"shop_{account}", f"app_{account}"
         self.real = {"shop_db": self.database, "shop_app": self.login, "111122223333": account, ":9464": f":{free_port()}"}
+        self.logins_of_pages = {f"shop_{name}": f"{name}_{account}" for name in ("owner", "relay_login", "admin_login")}
+        self.real |= {"first_order": self.database, **self.logins_of_pages}
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(("OUTBOX_", "AWS_"))}
         self.environment = inherited | {
             "DATABASE_URL": urlsplit(SERVER)._replace(path=f"/{self.database}").geturl(),
+            "CHECKOUT": str(ROOT),
             "AWS_ENDPOINT_URL": ENDPOINT,
             "AWS_ACCESS_KEY_ID": account,  # LocalStack takes it as the account.
             "AWS_SECRET_ACCESS_KEY": "test",
@@ -65,7 +68,8 @@ class Reader:
         try:
             yield
         finally:
-            on_server(f"DROP DATABASE {self.database} WITH (FORCE)", f"DROP ROLE {self.login}")
+            logins = ", ".join([self.login, *self.logins_of_pages.values()])
+            on_server(f"DROP DATABASE {self.database} WITH (FORCE)", "SET client_min_messages = warning", f"DROP ROLE IF EXISTS {logins}")
 
 
 def free_port() -> int:

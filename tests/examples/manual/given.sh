@@ -39,6 +39,49 @@ a_shop() {
     sql -c "CREATE TABLE orders (id bigint PRIMARY KEY, customer_id bigint, expires_at timestamptz)"
 }
 
+# The page's folder stands for the clone, and the tests' servers for those that the demo has started.
+a_clone_after_the_demo() {
+    mkdir .local
+    ln -s "$CHECKOUT/examples" "$CHECKOUT/tools" .
+    printf '%s\n' "$DATABASE_URL" "$AWS_ENDPOINT_URL" >.local/own-addresses
+    printf '%s\n' "DATABASE_URL=$DATABASE_URL" "AWS_ENDPOINT_URL=$AWS_ENDPOINT_URL" AWS_REGION=us-east-1 AWS_ACCESS_KEY_ID=test >.local/env
+}
+
+an_alarm_topic() {
+    call sns Action=CreateTopic Name=alarms
+    ALARM_TOPIC_ARN=arn:aws:sns:eu-west-1:111122223333:alarms
+    export ALARM_TOPIC_ARN
+}
+
+url_of() { echo "postgres://$1:secret@${DATABASE_URL#*@}"; }
+
+an_owner_without_privileges() {
+    sql -c "CREATE ROLE shop_owner LOGIN PASSWORD 'secret'"
+    export ADMINISTRATOR_URL=$DATABASE_URL
+    DATABASE_URL=$(url_of shop_owner)
+}
+
+the_application_can_enqueue() {
+    DATABASE_URL=$(url_of shop_app) outbox doctor --as producer
+    DATABASE_URL=$(url_of shop_app) sql -c "SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')"
+}
+
+the_services_settings() {
+    sql -c "ALTER ROLE shop_relay_login PASSWORD 'secret'" -c "ALTER ROLE shop_admin_login PASSWORD 'secret'"
+    unset OUTBOX_DESTINATIONS
+    OUTBOX_DATABASE_URL=$(url_of shop_relay_login) OUTBOX_PURGE_DATABASE_URL=$(url_of shop_admin_login)
+    export OUTBOX_DATABASE_URL OUTBOX_PURGE_DATABASE_URL
+}
+
+# The checklist asks for both.
+the_service_has_purged_and_passes_doctor() {
+    until [[ $(OUTBOX_DATABASE_URL=$OUTBOX_PURGE_DATABASE_URL outbox status) != *"no purge has run yet"* ]]; do
+        kill -0 $! # Fails if the service has ended.
+        sleep 0.2
+    done
+    OUTBOX_DESTINATIONS_FILE=destinations.json outbox doctor
+}
+
 a_second_queue() { call sqs Action=CreateQueue QueueName=invoices; }
 
 # As an inbox records it, for ten minutes.
