@@ -1,4 +1,4 @@
-# A consumer's queue, with its alarms and an optional subscription to a topic. See docs/guides/consumers.md#set-up.
+# A consumer's queue, with its alarms and an optional subscription to a topic. See docs/deploying/prepare.md#create-the-queue.
 #
 # Deleting the stack keeps the queues, because they may still have messages.
 AWSTemplateFormatVersion: "2010-09-09"

@@ -1,4 +1,4 @@
-# For a trial only: nothing here has a backup. docs/deploying/try-on-aws.md has the price and the commands.
+# For a trial only: nothing here has a backup. README.md has the price and the commands.
 AWSTemplateFormatVersion: "2010-09-09"
 Description: A small Postgres and one destination of each kind, to try the outbox relay.
 

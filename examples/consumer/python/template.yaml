@@ -2,7 +2,7 @@
 #
 #   ./build CLONE && sam deploy --guided
 #
-# See docs/guides/consumers.md#set-up.
+# See docs/deploying/consumer.md.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: A consumer of the outbox in Python, as a function on a queue.

@@ -1,4 +1,4 @@
-"""Tests of the recipe in docs/libraries/django-tasks.md. They need no relay."""
+"""Tests of the recipe in examples/django-tasks/README.md. They need no relay."""
 
 from datetime import timedelta
 from functools import partial

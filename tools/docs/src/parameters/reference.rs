@@ -6,7 +6,7 @@ use crate::markdown::{self, code, code_list, table};
 
 const INTRO: &str = "# CloudFormation template parameters
 
-The [guide to deploying](../deploying/deploy.md) shows how to set these. The [CDK construct](../deploying/cdk.md) has a prop for each, plus `code` and `tags`.
+The [guide to deploying](../deploying/deploy.md) shows how to set these. The [CDK construct](../../infra/cdk/README.md) has a prop for each, plus `code` and `tags`.
 Its on/off props are booleans and its lists are arrays. Terraform variables are in snake case.";
 
 pub(crate) fn page(parameters: &Parameters) -> String {

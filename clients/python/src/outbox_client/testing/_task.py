@@ -8,7 +8,7 @@ Arguments = tuple[list[Any], dict[str, Any]] | tuple[None, None]
 
 
 def arguments_in(body: bytes) -> Arguments:
-    """Reads Celery's messages, and those of the recipe in docs/libraries/django-tasks.md."""
+    """Reads Celery's messages, and those of the recipe in examples/django-tasks/README.md."""
     arguments = celerys_arguments_in(body)
     return _recipes_arguments_in(body) if arguments[0] is None else arguments
 
