@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, pages, staged_path
+from manual import CONFIG, HERE, PICTURES, ROOT, WORK, pages, staged_path
 from render import code_block, render
 
 STAGE = WORK / "pages"
