@@ -61,12 +61,12 @@ fn text(erased: &Erased, erase: &Erase) -> String {
     }
     if erased.elsewhere > 0 {
         let others = messages(erased.elsewhere);
-        let advice = if erase.selection.row_ids.is_some() {
-            "select only by --message-id"
+        let (place, advice) = if erase.selection.row_ids.is_some() {
+            ("with the same message id", "select only by --message-id")
         } else {
-            "drop --destination"
+            ("in other destinations", "drop --destination")
         };
-        lines.push(format!("left {others} in other destinations: {advice} to erase those too"));
+        lines.push(format!("left {others} {place}: {advice} to erase those too"));
     }
 
     if let Some(in_s3) = &erased.in_s3 {

@@ -174,9 +174,11 @@ impl NamedMessages {
         ids.retain(|&id| selected.iter().all(|it| it.id != id));
         Ok((!ids.is_empty()).then(|| {
             format!(
-                "copies under a new message id, with the same type, group and time of enqueue: {}. \
-                 Erase them by their ids alone, and then repeat this command",
-                listed(&ids)
+                "possible copies under a new message id, with the same type, group and time of enqueue: {}. \
+                 Erase them by their ids alone, and then repeat this command. Another message of the \
+                 same transaction can look alike, so first check each, as with {}",
+                listed(&ids),
+                Command::new("show").arg(ids[0])
             )
         }))
     }

@@ -72,6 +72,9 @@ impl Erase {
         let search = sql!("possible_copies.sql", messages, archived, filters);
         let mut copies: Vec<PossibleCopy> = store.guarded(search).await?;
 
+        let mut originals: Vec<_> = copies.iter().filter_map(|it| it.original.clone()).collect();
+        originals.dedup();
+
         // The search of the table has compared its copies with the originals that are there.
         copies.retain(|copy| {
             if state.erased.has_places() {
@@ -81,9 +84,9 @@ impl Erase {
             }
         });
 
-        let mut originals: Vec<_> = copies.iter().filter_map(|it| it.original.as_ref()).collect();
-        originals.dedup();
-        if !self.dry_run && !originals.is_empty() {
+        // A purge may take the original, and a copy that the search has named, before the next run.
+        let is_unfinished = !copies.is_empty() || !state.erased.left.is_empty();
+        if !self.dry_run && is_unfinished && !originals.is_empty() {
             self.erase(store, actor, &[], Some(json!({ "originals": originals })), state).await?;
         }
         let sentences: BTreeSet<_> = copies.iter().map(PossibleCopy::in_words).collect();
@@ -108,8 +111,9 @@ impl PossibleCopy {
         let erase = erase.option("type", message_type);
         let erase = erase.option("since", time(created_ms)).option("until", time(created_ms));
         format!(
-            "{start}. Erase it by its time of enqueue, and then repeat this erasure. If that counts \
-             other messages of the same millisecond, add --group or --correlation-id: {}",
+            "{start}. Erase it by its time of enqueue, and then repeat this erasure. That also erases \
+             all messages of this type from the same transaction, so check the count, and add \
+             --group or --correlation-id if you can: {}",
             erase.because("a replay's copy")
         )
     }

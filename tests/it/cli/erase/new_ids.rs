@@ -97,6 +97,48 @@ async fn a_copy_that_is_erased_by_its_own_id_settles_its_replay() {
     reply(&db, ERASE, 0).await;
 }
 
+/// Messages 4 and 5 are equal in everything, so neither copy can be ruled out for either.
+#[tokio::test]
+async fn copies_of_other_messages_of_the_same_transaction_are_not_named() {
+    let db = Database::fresh().await;
+    db.run(
+        "SELECT outbox.enqueue('orders', 't', n) FROM unnest('{a, b, c, twin, twin}'::text[]) AS n",
+    )
+    .await;
+    db.run(SEND_ALL).await;
+    replay(&db, "--destination orders").await;
+    replay(&db, "--destination orders --to history").await;
+
+    for (id, copies) in [(2, "7, 12"), (4, "9, 10, 14, 15")] {
+        let erase = format!("erase --yes --reason request {id}");
+        for _ in 0..2 {
+            let left = reply(&db, &erase, 1).await["left"].to_string();
+            assert!(left.contains(&format!("time of enqueue: {copies}.")), "{left}");
+        }
+        reply(&db, &format!("erase --yes --reason request {}", copies.replace(',', "")), 0).await;
+        reply(&db, &erase, 0).await;
+    }
+    let kept =
+        "SELECT string_agg(payload, ' ' ORDER BY id) FROM outbox.message WHERE erased_at IS NULL";
+    assert_eq!(db.value::<String>(kept).await, "a c twin a c a c");
+}
+
+#[tokio::test]
+async fn its_advice_still_finds_a_named_copy_after_a_purge_has_taken_it_and_its_original() {
+    let (db, bucket) = tokio::join!(two_customers(), Bucket::create());
+    replay(&db, "--since 30days").await;
+    let erase = "erase --yes --reason request 1";
+    assert!(reply(&db, erase, 1).await["left"].to_string().contains("time of enqueue: 3."));
+    purge(&db, &bucket).await;
+
+    let left = reply(&db, erase, 1).await["left"].clone();
+    let advice = left[0].as_str().unwrap().split_once(": outbox ").expect("a command").1;
+    let advice = advice.split_once(" --reason").unwrap().0;
+    reply(&db, &format!("{advice} --yes --reason request"), 0).await;
+    reply(&db, erase, 0).await;
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
+}
+
 #[tokio::test]
 async fn without_an_archive_a_purged_originals_replay_counts_only_while_it_has_copies() {
     let db = two_customers().await;
