@@ -91,11 +91,11 @@ impl PurgeSchedule {
         };
         let not_due = RefCell::new(Vec::new());
         let is_due = async |outbox: &Outbox, store: &Store| {
+            // A purge that is not due still records its retention, so it needs the check too.
+            Box::pin(served.check(outbox, store)).await?;
             // Taken before the query, so that a slow answer can't make the purge look more recent.
             let queried_at = SystemTime::now();
             let runs = store.last_runs().await.map_err(|error| purge_failure(outbox, &error))?;
-            // A purge that is not due still records its retention, so it needs the check too.
-            Box::pin(served.check(outbox, store)).await?;
             let Some(last) = runs.purge else { return Ok(true) };
             let wait = replica.wait_after(&last, is_start);
             if !wait.is_zero() {

@@ -65,7 +65,11 @@ impl Served {
         pool.close().await;
         let served =
             served.map_err(|error| database.failure(&error, Some("outbox_relay"), &schema))?;
-        let reached = live_table(store).await.map_err(|error| purge_failure(purged, &error))?;
+        let reached = live_table(store).await.map_err(|error| {
+            // The relay's login works, so no alert of the relay reports this one.
+            let failure = purge_failure(purged, &error);
+            Failure { is_transient: failure.is_transient && self.catalogue.is_some(), ..failure }
+        })?;
         if served.is_none() || served != reached {
             return Err(other(format!("the relay serves another outbox at {database}")));
         }

@@ -59,14 +59,15 @@ async fn concurrent_replicas_archive_every_message_and_a_later_replica_skips_its
 }
 
 #[tokio::test]
-async fn a_purge_that_never_reaches_its_database_ages_from_the_start_of_the_process() {
+async fn a_purge_that_alone_cannot_reach_its_database_fails_and_ages_from_the_start_of_the_process()
+{
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let (old_host, old_url) = Proxy::to_database(&db.url()).await;
     old_host.way(Way::Closed);
     let mut command = set_up("outbox", &db.url(), &endpoint);
     command.env("OUTBOX_PURGE_DATABASE_URL", old_url);
     let service = Service::start(command).await;
-    service.logs("could not look up the last purge, retrying").await;
+    service.reaches("outbox_failed_purges_total", 1).await;
     let last_purge = service.value("outbox_last_purge_timestamp_seconds").await.unwrap();
     assert!(last_purge >= service.value("process_start_time_seconds").await.unwrap());
 }
@@ -141,6 +142,17 @@ async fn a_purge_login_that_reaches_another_outbox_changes_nothing_there_and_sen
         service.reaches("outbox_published_messages_total", 1).await;
         assert_eq!(other.value::<String>(state).await, before);
     }
+}
+
+#[tokio::test]
+async fn a_purge_login_that_reaches_no_outbox_is_told_which_setting_to_correct() {
+    let (db, empty) = tokio::join!(Database::fresh(), Database::fresh());
+    empty.run("DROP SCHEMA outbox CASCADE").await;
+    let endpoint = Endpoint::start();
+    let mut command = set_up("outbox", &db.url(), &endpoint);
+    command.env("OUTBOX_PURGE_DATABASE_URL", empty.url());
+    let line = Service::start(command).await.logs("purge failed").await;
+    assert!(line["error"].to_string().contains("Correct OUTBOX_PURGE_DATABASE_URL"), "{line}");
 }
 
 #[tokio::test]
