@@ -29,6 +29,7 @@ impl Backend {
     /// For a source, turns the archive into that source's folder in it, unless it is a folder that
     /// the outbox remembers. It also decides whether the replay reads the table too.
     pub(crate) async fn in_own_archive(&self, replay: &Replay) -> Result<Replay, Failure> {
+        replay.archive.as_deref().map(location).transpose()?;
         let mut replay = replay.clone();
         if let (Some(address), Some(_)) = (&mut replay.archive, self.source()) {
             let identity = self.identity().await?;
@@ -171,8 +172,7 @@ impl Backend {
     ) -> Result<Replayed, Failure> {
         let replay = &self.in_own_archive(replay).await?;
         // A wrong address or a missing right must not leave a replay that can never finish.
-        if let Some(address) = &replay.archive {
-            location(address)?;
+        if replay.archive.is_some() {
             let first_step = Replay { dry_run: true, counted: None, ..replay.clone() };
             let (mut preview, _): (ReplayPreview, _) =
                 self.step(Request::Replay(first_step.into()), actor).await?;
