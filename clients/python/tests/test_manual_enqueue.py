@@ -21,3 +21,5 @@ def test_the_first_enqueue_commits_even_after_an_earlier_query(empty_url: str, m
 
     with psycopg.connect(empty_url) as connection:
         assert connection.execute("SELECT is_paid, message_type FROM shop_order, outbox.message").fetchall() == [(True, "order.paid.v1")]
+        _, assertions = blocks(page("libraries/python.md").partition("\n## Test\n")[2])[0]
+        exec(assertions, {"connection": connection})
