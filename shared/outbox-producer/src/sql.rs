@@ -14,7 +14,7 @@ use crate::schema::Schema;
 pub const ENQUEUE: &str = include_str!("sql/enqueue.sql");
 pub const LOCK_GROUPS: &str = include_str!("sql/lock_groups.sql");
 pub const RECEIVE: &str = include_str!("sql/receive.sql");
-const ENQUEUE_MANY: &str = include_str!("sql/enqueue_many.sql");
+pub const ENQUEUE_MANY: &str = include_str!("sql/enqueue_many.sql");
 const CANCEL: &str = include_str!("sql/cancel.sql");
 const RESCHEDULE: &str = include_str!("sql/reschedule.sql");
 
@@ -66,7 +66,7 @@ pub(crate) async fn enqueue_payload<C: GenericClient>(
     Ok(row.get("id"))
 }
 
-pub fn message_params<'a>(
+pub(crate) fn message_params<'a>(
     message: &'a NewMessage,
     payload: Param<'a>,
     headers: &'a (dyn ToSql + Sync),

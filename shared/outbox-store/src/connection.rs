@@ -3,7 +3,6 @@
 
 pub(crate) mod cancel;
 mod direct;
-pub(crate) mod in_transaction;
 pub mod ping;
 pub(crate) mod pooled;
 mod pooler;

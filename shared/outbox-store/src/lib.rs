@@ -46,8 +46,8 @@
 //! - A store changes a session's settings only in its own pool, on a connection that has a session
 //!   to itself. Only prepared statements run under them.
 //! - Behind a transaction pooler, no query depends on session state. Behind any pooler, a prepared
-//!   statement has a signature, so that no other can run in its place. `outbox enqueue` closes its
-//!   statement before each transaction ends. The trigger of commit order uses session state only to
+//!   statement has a signature, so that no other can run in its place.
+//!   The trigger of commit order uses session state only to
 //!   recognise the id that its own statement drew, which works through a pooler.
 //! - A `FATAL` answer to a statement is a lost connection, whatever its code.
 
@@ -70,7 +70,7 @@ pub use error::{Error, found_no_writer};
 pub use identity::history::{Identity, PlacesInS3, Renamed};
 pub use identity::observation::{Admitted, ListedSource, LiveTable, Observation, Refused};
 pub use identity::renames::FormerName;
-pub use producer::{PreparedEnqueue, Producer};
+pub use producer::{Producer, RawMessage};
 pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Ages, Claim, GroupQuota, Quota, Terms, Wanted};

@@ -3,14 +3,15 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future;
 use outbox::NewMessage;
 use outbox_producer::sql;
+use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio_postgres::types::{Json, Type};
 use tokio_postgres::{GenericClient, Transaction};
 use uuid::Uuid;
 
-use crate::connection::in_transaction::PreparedInTransaction;
 use crate::error::Error;
 use crate::schema::name::Schema;
 use crate::statement::{self, sql};
@@ -20,6 +21,7 @@ use crate::statement::{self, sql};
 pub struct Producer {
     schema: Schema,
     enqueue: String,
+    enqueue_many: String,
     lock_groups: String,
 }
 
@@ -29,18 +31,59 @@ impl Producer {
         Self {
             schema: schema.clone(),
             enqueue: schema.statement(outbox_producer::sql::ENQUEUE),
+            enqueue_many: schema.statement(outbox_producer::sql::ENQUEUE_MANY),
             lock_groups: schema.statement(outbox_producer::sql::LOCK_GROUPS),
         }
     }
 
-    /// Prepares the statement that enqueues a message. Call it first in the transaction.
-    pub async fn prepare<'a>(
-        &'a self,
-        transaction: &'a Transaction<'a>,
-    ) -> Result<PreparedEnqueue<'a>, Error> {
-        let any = NewMessage::new("", "", "");
-        let params = sql::message_params(&any, (&any.payload, Type::TEXT), &any.payload);
-        Ok(PreparedEnqueue(PreparedInTransaction::new(transaction, &self.enqueue, &params).await?))
+    /// Enqueues the messages in this order, and returns their ids. An error doesn't say which
+    /// message has caused it.
+    pub async fn enqueue_all(
+        &self,
+        transaction: &Transaction<'_>,
+        messages: &[RawMessage<'_>],
+    ) -> Result<Vec<i64>, Error> {
+        // outbox.enqueue_many takes such text for bytes that were passed by mistake.
+        if messages.iter().any(|it| it.message.payload.starts_with(r"\x")) {
+            return self.enqueue_each(transaction, messages).await.into_iter().collect();
+        }
+        let params = [(&Json(messages) as _, Type::JSONB)];
+        Ok(transaction.query_typed_one(&self.enqueue_many, &params).await?.get("ids"))
+    }
+
+    /// After [`Self::enqueue_all`] has failed, tries the messages one by one. Returns the index and
+    /// the error of the first that fails. It discards the transaction's work, so never commit
+    /// afterwards.
+    pub async fn first_refused(
+        &self,
+        transaction: &Transaction<'_>,
+        messages: &[RawMessage<'_>],
+    ) -> Option<(usize, Error)> {
+        // A savepoint for each call would burden every other session of a large transaction.
+        transaction.batch_execute("ROLLBACK AND CHAIN").await.ok()?;
+        self.lock_groups(transaction, messages.iter().map(|it| it.message), false).await.ok()?;
+        let answers = self.enqueue_each(transaction, messages).await;
+        answers.into_iter().enumerate().find_map(|(index, answer)| Some((index, answer.err()?)))
+    }
+
+    /// All are sent at once, and answered in order. The first error fails the rest.
+    async fn enqueue_each(
+        &self,
+        transaction: &Transaction<'_>,
+        messages: &[RawMessage<'_>],
+    ) -> Vec<Result<i64, Error>> {
+        future::join_all(messages.iter().map(|it| self.enqueue_one(transaction, it))).await
+    }
+
+    async fn enqueue_one(
+        &self,
+        transaction: &Transaction<'_>,
+        &RawMessage { message, headers }: &RawMessage<'_>,
+    ) -> Result<i64, Error> {
+        Ok(match headers {
+            Some(raw) => sql::enqueue(transaction, &self.enqueue, message, raw).await?,
+            None => sql::enqueue(transaction, &self.enqueue, message, &message.headers).await?,
+        })
     }
 
     /// The ids of the messages that are already in the outbox, so that enqueueing them inserts
@@ -111,20 +154,13 @@ impl Producer {
     }
 }
 
-/// The call of `outbox.enqueue`, prepared for one transaction.
-pub struct PreparedEnqueue<'a>(PreparedInTransaction<'a>);
-
-impl PreparedEnqueue<'_> {
-    /// Enqueues a message, and returns its id. `raw_headers` take the place of its own. They keep
-    /// all digits of their numbers, which a `serde_json::Value` rounds.
-    pub async fn enqueue(
-        &self,
-        message: &NewMessage,
-        raw_headers: Option<&RawValue>,
-    ) -> Result<i64, Error> {
-        let (raw, own) = (Json(raw_headers), Json(&message.headers));
-        let headers = if raw_headers.is_some() { &raw as _ } else { &own as _ };
-        let params = sql::message_params(message, (&message.payload, Type::TEXT), headers);
-        Ok(self.0.query_one(&params).await?.get("id"))
-    }
+/// A message whose headers are still JSON text.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct RawMessage<'a> {
+    /// The message without its headers.
+    #[serde(flatten)]
+    pub message: &'a NewMessage,
+    /// They keep all digits of their numbers, which a `serde_json::Value` rounds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub headers: Option<&'a RawValue>,
 }

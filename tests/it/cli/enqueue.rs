@@ -13,7 +13,7 @@ mod encodings;
 mod exports;
 mod interrupted;
 mod pipes;
-mod prepared;
+mod pooled;
 
 /// Runs `outbox enqueue` with `input` in a file on standard input. Returns the exit code and all
 /// output.
@@ -227,6 +227,32 @@ async fn reusing_a_message_id_with_another_type_fails_and_names_the_line() {
     assert_eq!(code, Some(1), "{output}");
     assert!(output.contains("line 3: ") && output.contains("OB002"), "{output}");
     assert_eq!(db.count("pending").await, 0);
+}
+
+#[tokio::test]
+async fn a_conflict_with_an_earlier_part_of_the_file_names_the_message_id_and_its_lines() {
+    let (db, id) = (Database::fresh().await, uuid::Uuid::new_v4());
+    let [first, last] = ["placed", "paid"].map(|message_type| {
+        let line = json!({ "destination": "orders", "message_type": message_type, "payload": "{}", "message_id": id });
+        format!("{line}\n")
+    });
+    let (code, output) = enqueue(&db.url(), &[first, lines(2..=1_002), last].concat(), &[]).await;
+    assert_eq!(code, Some(1), "{output}");
+    assert!(
+        output.contains("lines 1001 to 1003: ") && output.contains(&id.to_string()),
+        "{output}"
+    );
+    assert_eq!(db.count("pending").await, 0);
+}
+
+#[tokio::test]
+async fn text_that_looks_like_hex_is_enqueued_as_it_is() {
+    let db = Database::fresh().await;
+    let line = json!({ "destination": "orders", "message_type": "t", "payload": r"\x00ff" });
+    let input = format!("{}{line}\n{}", lines(1..=1), lines(3..=3));
+    let (code, output) = enqueue(&db.url(), &input, &[]).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert_eq!(payloads(&db).await, ["1", r"\x00ff", "3"]);
 }
 
 #[tokio::test]

@@ -3,17 +3,15 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use futures_util::future;
 use indicatif::ProgressBar;
 use outbox_ops::{Failure, FailureKind};
 use outbox_runtime::cancel_statement;
-use outbox_store::{Client, Error, PreparedEnqueue, Producer, Transaction};
+use outbox_store::{Client, Error, Producer, RawMessage, Transaction};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::chunks::Chunk;
 use super::feed::Feed;
-use super::given::FileMessage;
 use super::{Enqueued, InDoubt, stopped};
 use crate::context::Context;
 use crate::output::plain;
@@ -82,8 +80,6 @@ impl Writer<'_> {
         after: &mut Enqueued,
     ) -> Result<(Transaction<'c>, String), Failure> {
         let transaction = client.transaction().await.map_err(|error| self.failed(error.into()))?;
-        let prepared =
-            self.producer.prepare(&transaction).await.map_err(|error| self.failed(error))?;
         let has_more_chunks = !chunk.ends_transaction;
         loop {
             if has_more_chunks && feed.is_file() {
@@ -93,14 +89,13 @@ impl Writer<'_> {
                 let locked = self.producer.lock_groups(&transaction, messages, has_more_chunks);
                 locked.await.map_err(|error| self.failed(error))?;
             }
-            self.insert(&transaction, &prepared, &chunk, after).await?;
+            self.insert(&transaction, &chunk, after).await?;
             self.progress.set_message(after.with_rate(self.progress.elapsed()));
             if chunk.ends_transaction {
                 break;
             }
             chunk = feed.more().await?;
         }
-        drop(prepared);
         after.last_line = chunk.lines_read;
         let id = self.producer.transaction_id(&transaction).await;
         Ok((transaction, id.map_err(|error| self.failed(error))?))
@@ -127,7 +122,6 @@ impl Writer<'_> {
     async fn insert(
         &self,
         transaction: &Transaction<'_>,
-        prepared: &PreparedEnqueue<'_>,
         chunk: &Chunk,
         after: &mut Enqueued,
     ) -> Result<(), Failure> {
@@ -138,16 +132,18 @@ impl Writer<'_> {
         let before = producer.enqueued_before(transaction, messages).await;
         // A message that comes twice in the chunk is there the second time.
         let mut ids: HashSet<i64> = before.map_err(failed)?.into_iter().collect();
-        // All are sent at once and answered in order. Only the first error counts, because it fails
-        // the rest.
-        let inserts = chunk.messages.iter().map(|(_, FileMessage { message, headers, .. })| {
-            prepared.enqueue(message, headers.as_deref())
+        let raw = chunk.messages.iter().map(|(_, written)| RawMessage {
+            message: &written.message,
+            headers: written.headers.as_deref(),
         });
-        let answers = future::join_all(inserts).await;
+        let raw: Vec<_> = raw.collect();
+        let enqueued = match producer.enqueue_all(transaction, &raw).await {
+            Ok(enqueued) => enqueued,
+            Err(error) => return Err(self.refused(transaction, chunk, &raw, &error).await),
+        };
 
         let mut times = Vec::new();
-        for ((line, written), answer) in chunk.messages.iter().zip(answers) {
-            let id = answer.map_err(|error| self.refused(*line, &error))?;
+        for ((_, written), id) in chunk.messages.iter().zip(enqueued) {
             if ids.insert(id) {
                 after.n_messages += 1;
                 times.extend(written.created_at.as_deref().map(|time| (id, time)));
@@ -167,11 +163,26 @@ impl Writer<'_> {
     }
 
     /// Blames the line that the database refused, unless the database was not reached.
-    fn refused(&self, line: u64, error: &Error) -> Failure {
+    async fn refused(
+        &self,
+        transaction: &Transaction<'_>,
+        chunk: &Chunk,
+        raw: &[RawMessage<'_>],
+        error: &Error,
+    ) -> Failure {
         let failure = self.context.store_failure(error);
-        match failure.kind() {
-            FailureKind::Problem => Failure::problem(format!("line {line}: {}", failure.message)),
-            _ => failure,
-        }
+        let (FailureKind::Problem, Some((first, _)), Some((last, _))) =
+            (failure.kind(), chunk.messages.first(), chunk.messages.last())
+        else {
+            return failure;
+        };
+        // A conflict with an earlier part of the file is gone after the rollback.
+        let (place, failure) = match self.producer.first_refused(transaction, raw).await {
+            Some((index, error)) => {
+                (format!("line {}", chunk.messages[index].0), self.context.store_failure(&error))
+            }
+            None => (format!("in lines {first} to {last}"), failure),
+        };
+        Failure::problem(format!("{place}: {}", failure.message))
     }
 }
