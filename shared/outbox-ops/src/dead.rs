@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use macro_rules_attribute::derive;
 use outbox_store::Store;
-use outbox_store::statement::{FromRow, FromRows, Row, sql};
+use outbox_store::statement::{FromRow, Row, sql};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::VerbError;
@@ -20,12 +20,24 @@ const MAX_PAGES: i64 = 6_000;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct DeadLetters {
-    /// The counts by destination and code.
-    pub groups: Vec<DeadCount>,
+    /// The counts by destination and code. Those that hold groups come first, then the largest.
+    pub groups: Vec<DeadCause>,
     /// Whether there were too many to count them all.
     pub is_partial: bool,
     /// By code. The empty code stands for messages without one.
     pub meanings: BTreeMap<String, Meaning>,
+}
+
+/// A count of dead messages, with what they hold up.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct DeadCause {
+    /// Which messages, and how many.
+    #[serde(flatten)]
+    pub count: DeadCount,
+    /// How many message groups can't continue because of them.
+    #[serde(default)]
+    pub held_groups: i64,
 }
 
 /// Dead messages of one destination with one code.
@@ -65,9 +77,13 @@ pub(crate) async fn count(
     let count = sql!("dead/dead_groups.sql", destination, most, MAX_PAGES);
     let rows: Vec<Row> = store.guarded(count).await?;
     let is_partial = rows.iter().any(|row| row.get("is_partial"));
-    let groups: Vec<DeadCount> = Vec::from_rows(rows);
+    let cause = |row: &Row| DeadCause {
+        count: DeadCount::from_row(row),
+        held_groups: row.get("held_groups"),
+    };
+    let groups: Vec<_> = rows.iter().map(cause).collect();
     let mut meanings = BTreeMap::new();
-    for code in groups.iter().map(|group| group.code.as_deref().unwrap_or_default()) {
+    for code in groups.iter().map(|group| group.count.code.as_deref().unwrap_or_default()) {
         meanings.entry(code.to_owned()).or_insert_with(|| explain(code));
     }
     Ok(DeadLetters { groups, is_partial, meanings })

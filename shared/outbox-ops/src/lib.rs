@@ -120,7 +120,7 @@ pub use change::kind::{Change, Takes};
 pub use change::progress::Progress;
 pub use change::redrive::Redriven;
 pub use commit_order::{CommitOrder, CommitOrderSet};
-pub use dead::{DeadCount, DeadLetters, Meaning};
+pub use dead::{DeadCause, DeadCount, DeadLetters, Meaning};
 pub use destinations::{ALL_DESTINATIONS, KnownDestination, KnownDestinations};
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{
@@ -134,6 +134,7 @@ pub use give_up::{FailureCause, FailureSelection, GiveUp, GivenUp};
 pub use json::is_default;
 pub use limits::{BEFORE_FIRST_ID, COUNTED_ROWS};
 pub use list::List;
+pub use list::clues::Clue;
 pub use list::excerpt::Excerpt;
 pub use list::page::{Item, Page};
 pub use list::payload_text::PayloadText;

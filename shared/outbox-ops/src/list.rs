@@ -1,5 +1,6 @@
 //! List: the messages that match, a page at a time.
 
+pub(crate) mod clues;
 pub(crate) mod excerpt;
 pub(crate) mod listing;
 pub(crate) mod missing;
@@ -18,6 +19,7 @@ use crate::list::payload_text::PayloadText;
 use crate::selection::MessageSelection;
 use crate::selection::criteria::Criteria;
 use crate::selection::cutoff::clock_ms;
+use crate::selection::state::State;
 
 /// A page of this many messages fits a screen.
 const DEFAULT_LIMIT: i64 = 50;
@@ -157,6 +159,7 @@ impl List {
     fn criteria(&self) -> Criteria {
         let status = self.selection.implied_state();
         Criteria {
+            with_erased: matches!(status, None | Some(State::Dispatched | State::Dead)),
             payload_text: self.payload_text().map(|text| text.expose().to_owned()),
             payload_pattern: self.payload_matches.as_ref().and_then(PayloadText::pattern),
             ..MessageSelection { status, ..self.selection.clone() }.into()

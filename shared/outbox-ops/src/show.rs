@@ -110,6 +110,14 @@ pub struct ShownMessage {
     #[derive_args(with = explained_later)]
     pub ahead_id: Option<i64>,
     pub attempts: i32,
+    /// The operation since which the attempts are counted: `redrive` or `reroute`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = explained_later)]
+    pub attempts_since: Option<String>,
+    /// Whether it was dead before. Its first failure is then the first since the latest redrive.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[derive_args(with = explained_later)]
+    pub was_redriven: bool,
     pub lost_claims: i32,
     #[derive_args(column = "created_ms", map = time)]
     pub created_at: String,
@@ -204,13 +212,14 @@ impl Show {
                 "it came from another database, or was sent and purged".to_owned()
             } else {
                 let hint = if may_have_source { MAY_HAVE_SOURCE } else { "" };
-                not_there(&history, self.message_id.is_some()) + hint
+                not_there(&history, self.message_id) + hint
             }
         });
         // A login that may read messages but not runs still gets the rest.
         let is_waiting = messages.iter().any(|it| it.status == "pending");
         let status = if is_waiting { status::causes(store).await.ok() } else { None };
-        let shown = |(message, row)| ShownMessage::explained(row, message, status.as_ref());
+        let shown =
+            |(message, row)| ShownMessage::explained(row, message, &history, status.as_ref());
         Ok(Shown {
             messages: messages.iter().zip(&rows).map(shown).collect(),
             audit_is_cut: history.is_cut,
@@ -242,7 +251,8 @@ const MAY_HAVE_SOURCE: &str =
     ". If a consumer here got it from one of many outboxes, add --sent-by SOURCE";
 
 /// Says where a missing message may be, or what else its id may mean.
-fn not_there(history: &History, is_message_id: bool) -> String {
+fn not_there(history: &History, message_id: Option<Uuid>) -> String {
+    let is_message_id = message_id.is_some();
     let more = if is_message_id { " For moves and redrives, search by the row's id." } else { "" };
     let purged = format!(
         "Replays by filter are not shown for a purged message.{more} Purged messages are in the \
@@ -255,15 +265,13 @@ fn not_there(history: &History, is_message_id: bool) -> String {
         Some(discard) => return discard,
         None => {}
     }
-    if let Some(entry) = history.entries.iter().find(|it| it.names_it) {
-        let show =
-            entry.ids.first().filter(|_| is_message_id).map(|id| Command::new("show").arg(id));
-        let new_id =
-            show.map(|show| format!(", or a redrive gave it a new message id (see {show})"));
+    if let Some((id, renamed)) = message_id.and_then(|id| history.renamed(id).next()) {
+        return format!("{renamed}. See {}", Command::new("show").arg(id));
+    }
+    if history.entries.iter().any(|it| it.names_it) {
         return format!(
             "only the audit log still has this id. The message was sent and purged, or the \
-             application cancelled it{}. {purged}",
-            new_id.unwrap_or_default()
+             application cancelled it. {purged}"
         );
     }
     let other_id = if is_message_id {
@@ -274,19 +282,32 @@ fn not_there(history: &History, is_message_id: bool) -> String {
     };
     let discarded = if history.is_cut { ", was discarded" } else { "" };
     format!(
-        "{other_id}. If the id is right, the message was never committed{discarded}, or it was \
-         dispatched and then purged. {purged}"
+        "{other_id}. If the id is right, the message was never committed{discarded}, was \
+         cancelled by the application, or was dispatched and then purged. {purged}"
     )
 }
 
 impl ShownMessage {
     /// `status` supplies the causes that are not in the message's own row.
-    fn explained(row: &Row, message: &MessageState, status: Option<&Status>) -> Self {
+    fn explained(
+        row: &Row,
+        message: &MessageState,
+        history: &History,
+        status: Option<&Status>,
+    ) -> Self {
         let (waits_for, next) = waits::judge(message, status);
         let code = message.last_error_code.as_deref().unwrap_or_default();
         let can_redrive = (message.status == "dead").then(|| can_be_redriven(code));
         let ahead_id = message.head.filter(|_| message.status == "pending").map(|head| head.id);
-        Self { waits_for, next, can_redrive, ahead_id, ..Self::from_row(row) }
+        Self {
+            waits_for,
+            next,
+            can_redrive,
+            ahead_id,
+            attempts_since: history.last_reset(message.id),
+            was_redriven: history.was_redriven(message.id),
+            ..Self::from_row(row)
+        }
     }
 }
 

@@ -237,6 +237,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("list_unfinished", list_arguments(r#""pending""#)),
         ("show", vec!["7, NULL, false, false".to_owned(), format!("NULL, {TOKEN}, true, true")]),
         ("audit_of", vec![format!("{ids}, {ids}, true, 21")]),
+        ("recent_copies", vec![format!("{TOKEN}, 25000, 5")]),
         ("others_copies", vec![format!("{ids}, {ids}")]),
         ("replays_in_table", vec!["0, 100".to_owned()]),
         ("possible_copies", vec!["'[]', '[]', NULL".to_owned()]),

@@ -183,6 +183,19 @@ async fn a_move_leaves_out_the_messages_at_its_destination_and_is_refused_if_all
 }
 
 #[tokio::test]
+async fn a_cancelled_message_is_not_said_to_be_sent_or_never_committed() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    let message_id: String = db.value("SELECT message_id::text FROM outbox.message").await;
+    assert_eq!(db.value::<String>("SELECT outbox.cancel(1)").await, "cancelled");
+    for (field, id) in [("id", json!(1)), ("message_id", json!(message_id))] {
+        let shown = query(&db.store(), json!({"command": "show", field: id})).await;
+        let advice = shown["advice"].as_str().unwrap();
+        assert!(advice.contains("was cancelled by the application"), "{advice}");
+    }
+}
+
+#[tokio::test]
 async fn a_search_for_a_discarded_message_says_who_discarded_it() {
     let db = Database::fresh().await;
     let store = db.store();

@@ -75,7 +75,10 @@ pub(crate) async fn run(
     for note in [&page.discarded, &page.purged] {
         output.note_cut(note.as_deref().map(plain).as_deref());
     }
-    if page.messages.is_empty() && page.discarded.is_none() {
+    for clue in &page.clues {
+        output.note_cut(Some(&plain(&clue.text)));
+    }
+    if page.messages.is_empty() && page.discarded.is_none() && page.clues.is_empty() {
         warn(mistaken_id(&list));
         warn(list.selection.message_id.map(|_| COPIES_ARE_NOT_SEARCHED));
     }
@@ -176,8 +179,7 @@ fn nothing_found(list: &List, page: &Page) -> String {
     }
 }
 
-const COPIES_ARE_NOT_SEARCHED: &str =
-    "this doesn't find a replay's copies by their original's message id: list them with --replay";
+const COPIES_ARE_NOT_SEARCHED: &str = "this finds only a replay's recent copies by their original's message id: list older ones with --replay";
 
 /// The likely mistake if a search for a UUID finds nothing.
 fn mistaken_id(list: &List) -> Option<&'static str> {
@@ -229,6 +231,7 @@ fn missing_excerpts(page: &Page) -> Option<&'static str> {
 fn remarks(page: &Page, cut: Option<&str>) -> Vec<String> {
     let notes = [cut, missing_excerpts(page), page.discarded.as_deref(), page.purged.as_deref()];
     let mut remarks: Vec<_> = notes.into_iter().flatten().map(str::to_owned).collect();
+    remarks.extend(page.clues.iter().map(|clue| clue.text.clone()));
     if page.messages.iter().any(|item| item.status == "dead") {
         let show = Command::new("show").arg("ID");
         remarks.push(format!("to see why a message is dead and what to do, run {show}"));

@@ -148,6 +148,8 @@ fn audit_line(past: &PastAction, messages: &[ShownMessage]) -> String {
         (!is_of_the_only).then(|| format!(" of message {}", ids.join(" and "))),
         past.moved_from.as_ref().map(|from| format!(" from {from}")),
         past.sent_to.as_ref().map(|to| format!(" to {to}")),
+        (!past.former_message_ids.is_empty()).then(|| " with a new message id".to_owned()),
+        past.was_cancelled.then(|| " (cancelled later)".to_owned()),
     ];
     let details: String = details.into_iter().flatten().collect();
     format!("{acted_at}  {may}{what}{details} by {actor} ({db_user}): {reason}")
@@ -190,11 +192,13 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
 
     say("enqueued", &message.created_at);
     say("available", &or_none(&message.available_at));
-    say("attempts", &message.attempts.to_string());
+    let since = message.attempts_since.as_ref().map_or_default(|it| format!(" since the {it}"));
+    say("attempts", &format!("{}{since}", message.attempts));
     if message.lost_claims > 0 {
         say("lost claims", &message.lost_claims.to_string());
     }
-    say("first failed", &or_none(&message.first_failed_at));
+    let failed = if message.was_redriven { "failed again" } else { "first failed" };
+    say(failed, &or_none(&message.first_failed_at));
     say("last claim by", &or_none(&message.claimed_by));
     if message.dispatched_at.is_none() && message.dead_at.is_none() {
         say("lease until", &or_none(&message.locked_until));

@@ -3,13 +3,14 @@
 --   $1 text    destination, or NULL for all
 --   $2 bigint  most rows to count
 --   $3 bigint  most table pages to read. After either limit, each destination still counts 100, so that none is hidden.
--- Returns destination, code, n_messages, oldest_dead_seconds and is_partial (the destination may have more), largest first.
+-- Returns destination, code, n_messages, oldest_dead_seconds, held_groups and is_partial (the destination may have more).
+-- Those that hold groups come first, and then the largest.
 -- Uses message_dead_idx.
-WITH RECURSIVE counted (destination, n_left, n_pages_left, is_partial, codes, counts, deaths) AS (
-    SELECT ''::text COLLATE "C", $2::bigint, $3::bigint, false, NULL::text[], NULL::bigint[], NULL::timestamptz[]
+WITH RECURSIVE counted (destination, n_left, n_pages_left, is_partial, codes, counts, deaths, holds) AS (
+    SELECT ''::text COLLATE "C", $2::bigint, $3::bigint, false, NULL::text[], NULL::bigint[], NULL::timestamptz[], NULL::bigint[]
     UNION ALL
     SELECT next.destination, counted.n_left - last.n_rows, counted.n_pages_left - last.n_pages, last.has_next,
-           total.codes, total.counts, total.deaths
+           total.codes, total.counts, total.deaths, total.holds
     FROM counted
     CROSS JOIN LATERAL (
         SELECT m.destination
@@ -39,11 +40,11 @@ WITH RECURSIVE counted (destination, n_left, n_pages_left, is_partial, codes, co
         LIMIT 1
     ) AS last
     CROSS JOIN LATERAL (
-        SELECT array_agg(code) AS codes, array_agg(n_messages) AS counts, array_agg(dead_at) AS deaths
+        SELECT array_agg(code) AS codes, array_agg(n_messages) AS counts, array_agg(dead_at) AS deaths, array_agg(held_groups) AS holds
         FROM (
-            SELECT code, count(*) AS n_messages, min(dead_at) AS dead_at
+            SELECT code, count(*) AS n_messages, min(dead_at) AS dead_at, count(DISTINCT held_group) AS held_groups
             FROM (
-                SELECT m.last_error_code AS code, m.dead_at
+                SELECT m.last_error_code AS code, m.dead_at, CASE WHEN m.holds_group THEN m.message_group END AS held_group
                 FROM outbox.message AS m
                 WHERE m.dead_at IS NOT NULL
                   AND m.destination >= next.destination AND m.destination <= next.destination
@@ -56,7 +57,7 @@ WITH RECURSIVE counted (destination, n_left, n_pages_left, is_partial, codes, co
 )
 SELECT destination, code, n_messages,
        extract(epoch FROM now() - dead_at)::double precision AS oldest_dead_seconds,
-       is_partial
+       held_groups, is_partial
 FROM counted
-CROSS JOIN unnest(codes, counts, deaths) AS of_code (code, n_messages, dead_at)
-ORDER BY n_messages DESC, destination, code
+CROSS JOIN unnest(codes, counts, deaths, holds) AS of_code (code, n_messages, dead_at, held_groups)
+ORDER BY held_groups > 0 DESC, n_messages DESC, destination, code

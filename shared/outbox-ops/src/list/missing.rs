@@ -4,6 +4,7 @@ use outbox_store::statement::{FromRow, sql};
 use outbox_store::{Error, Identity, Store};
 
 use super::List;
+use crate::list::clues::{self, Clue};
 use crate::list::listing::Listing;
 use crate::list::page::Page;
 use crate::moment::time;
@@ -15,15 +16,11 @@ use crate::show::history::History;
 use crate::show::message::MessageState;
 
 impl List {
-    /// Adds the notes about discarded and purged messages. A login that may read only the messages
-    /// still gets its page.
+    /// Adds the notes about discarded, erased, renamed and purged messages.
     pub(super) async fn with_missing(&self, store: &Store, mut page: Page) -> Result<Page, Error> {
-        let unless_forbidden = |note: Result<Option<String>, Error>| match note {
-            Err(error) if error.is_forbidden() => Ok(None),
-            note => note,
-        };
-        if page.messages.is_empty() && self.after.is_none() {
-            page.discarded = unless_forbidden(self.discarded(store).await)?;
+        if self.after.is_none() {
+            unless_forbidden(self.add_history(store, &mut page).await)?;
+            page.clues.extend(unless_forbidden(clues::erasure(store, &self.selection).await)?);
         }
         if page.discarded.is_none() || self.selection.message_id.is_some() {
             page.purged = unless_forbidden(self.purged(store, &page).await)?;
@@ -31,16 +28,25 @@ impl List {
         Ok(page)
     }
 
-    /// For a search by one id or message id.
-    async fn discarded(&self, store: &Store) -> Result<Option<String>, Error> {
+    /// For a search by one id or message id. Several messages can have one message id, so a match
+    /// doesn't prove that none is missing.
+    async fn add_history(&self, store: &Store, page: &mut Page) -> Result<(), Error> {
         let show = match (self.selection.ids(), self.selection.message_id) {
-            (&[id], None) => Show { id: Some(id), ..Show::default() },
+            (&[id], None) if page.messages.is_empty() => Show { id: Some(id), ..Show::default() },
             (&[], Some(id)) => Show { message_id: Some(id), ..Show::default() },
-            _ => return Ok(None),
+            _ => return Ok(()),
         };
         let messages: Vec<_> = show.rows(store).await?.iter().map(MessageState::from_row).collect();
         let history = History::of(store, &show, &messages).await?;
-        Ok(history.discard(show.message_id.is_some()))
+        page.discarded = history.discard(show.message_id.is_some());
+        if let Some(message_id) = show.message_id {
+            let renamed = history.renamed(message_id);
+            page.clues.extend(renamed.map(|(id, text)| Clue { id: Some(id), text }));
+            if messages.is_empty() {
+                page.clues.extend(clues::copies(store, message_id).await?);
+            }
+        }
+        Ok(())
     }
 
     /// The first page has it if the search has a start. Any other search by filter has it at its end,
@@ -83,6 +89,14 @@ impl List {
             "Older messages, if there were any, were purged without an archive".to_owned()
         };
         Ok(Some(format!("this searched only the table{start}. {rest}")))
+    }
+}
+
+/// A login that may read only the messages still gets its page.
+fn unless_forbidden<T: Default>(note: Result<T, Error>) -> Result<T, Error> {
+    match note {
+        Err(error) if error.is_forbidden() => Ok(T::default()),
+        note => note,
     }
 }
 

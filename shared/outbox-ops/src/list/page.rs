@@ -5,6 +5,7 @@ use outbox_store::statement::{FromRow, Row};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::list::clues::Clue;
 use crate::list::excerpt::Excerpt;
 use crate::moment::{age_seconds, optional_time, time};
 use crate::selection::MessageSelection;
@@ -32,10 +33,13 @@ pub struct Page {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub purged: Option<String>,
-    /// For an id that was not found: who discarded its message, and why.
+    /// For a search by one id or message id: who discarded a message that had it, and why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub discarded: Option<String>,
+    /// What else is known about the message id, group or correlation id that was searched for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clues: Vec<Clue>,
 }
 
 impl Page {

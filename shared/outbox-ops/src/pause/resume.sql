@@ -8,7 +8,11 @@
 -- Returns changed: false if it was neither paused nor open, or if another pause stays. Then the breaker stays open too.
 -- The admin function appends its own name and a request id to the operator's name, so the comparison leaves those out. An event
 -- without an operator leaves only the function's name, and owns no pause.
-WITH resumed AS (
+-- The audit row has breaker_only if there was no pause to end.
+WITH before AS MATERIALIZED (
+    SELECT paused_at FROM outbox.destination WHERE name = $1 FOR NO KEY UPDATE
+),
+resumed AS (
     UPDATE outbox.destination AS state
     SET paused_at = NULL,
         paused_by = NULL,
@@ -19,6 +23,7 @@ WITH resumed AS (
         probe_at = NULL,
         failed_probes = 0,
         probe_token = NULL
+    FROM before
     WHERE state.name = $1
       AND (state.paused_at IS NOT NULL OR state.breaker_opened_at IS NOT NULL)
       AND (state.paused_at IS NULL
@@ -29,11 +34,11 @@ WITH resumed AS (
                       AND $2 NOT LIKE 'admin function, request %'
                FROM (VALUES ('( via admin function)?, request [^ ]*$')) AS of_function (suffix)
            ))
-    RETURNING state.name
+    RETURNING state.name, CASE WHEN before.paused_at IS NULL THEN true END AS breaker_only
 ),
 audited AS (
     INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
-    SELECT $2, 'resume', jsonb_build_object('destination', name), 0, $3
+    SELECT $2, 'resume', jsonb_strip_nulls(jsonb_build_object('destination', name, 'breaker_only', breaker_only)), 0, $3
     FROM resumed
 )
 SELECT EXISTS (SELECT FROM resumed) AS changed

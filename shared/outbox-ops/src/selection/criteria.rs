@@ -32,6 +32,8 @@ pub(crate) struct Criteria {
     pub(crate) payload_pattern: Option<String>,
     /// Whether a claimed message matches every status, so that a count can name it as left out.
     pub(crate) with_claimed: bool,
+    /// Whether a group or a correlation id also matches the erased messages that had it.
+    pub(crate) with_erased: bool,
     /// A move leaves out the messages that have its destination already.
     pub(crate) except_destination: Option<String>,
     /// A redrive leaves out expired messages, unless they are named.
@@ -86,6 +88,9 @@ impl Criteria {
         let mut filters = Value::from(filters);
         if self.with_claimed {
             filters["with_claimed"] = json!(true);
+        }
+        if self.with_erased {
+            filters["with_erased"] = json!(true);
         }
         if let Some(name) = &self.except_destination {
             filters["except_destination"] = json!(name);

@@ -12,8 +12,11 @@ AND ($2 ->> 'message_type' IS NULL OR CASE jsonb_typeof($2 -> 'message_type')
     WHEN 'array' THEN ($2 -> 'message_type') ? m.message_type
     ELSE m.message_type = $2 ->> 'message_type'
 END)
-AND ($2 ->> 'message_group' IS NULL OR m.message_group = $2 ->> 'message_group')
-AND ($2 ->> 'correlation_id' IS NULL OR m.correlation_id = $2 ->> 'correlation_id')
+-- An erased message has a digest in place of these two names.
+AND ($2 ->> 'message_group' IS NULL OR m.message_group = $2 ->> 'message_group' OR $2 ->> 'with_erased' IS NOT NULL
+    AND m.message_group = (SELECT 'erased:' || encode(sha256(convert_to($2 ->> 'message_group', 'UTF8')), 'hex')))
+AND ($2 ->> 'correlation_id' IS NULL OR m.correlation_id = $2 ->> 'correlation_id' OR $2 ->> 'with_erased' IS NOT NULL
+    AND m.correlation_id = (SELECT 'erased:' || encode(sha256(convert_to($2 ->> 'correlation_id', 'UTF8')), 'hex')))
 AND ($2 ->> 'code' IS NULL OR m.last_error_code = $2 ->> 'code')
 AND ($2 ->> 'except_code' IS NULL OR m.last_error_code IS DISTINCT FROM $2 ->> 'except_code')
 AND ($2 ->> 'replay_id' IS NULL OR m.replay_id = ($2 ->> 'replay_id')::bigint)

@@ -88,6 +88,9 @@ SELECT (extract(epoch FROM max(acted_at)) * 1000)::bigint AS acted_ms, min(actor
        string_agg(DISTINCT detail #>> '{}', ', ') FILTER (WHERE action = 'reroute') AS moved_from,
        min(selection ->> 'to') AS sent_to,
        bool_or(selection ? 'pending') AS was_waiting,
+       coalesce(array_agg(DISTINCT (detail ->> 'old')::uuid) FILTER (WHERE action = 'redrive' AND detail ->> 'old' ~ '^[0-9a-f-]{36}$'), '{}')
+           AS former_message_ids,
+       false AS was_cancelled,
        max(id) AS audit_id
 FROM judged
 GROUP BY operation

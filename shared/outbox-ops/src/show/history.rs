@@ -7,6 +7,7 @@ use macro_rules_attribute::derive;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::Show;
 use crate::json::is_default;
@@ -44,6 +45,19 @@ pub struct PastAction {
     /// Whether it took waiting messages. Such a redrive has only made them due.
     #[serde(default, skip_serializing_if = "is_default")]
     pub was_waiting: bool,
+    /// For a redrive that gave new message ids: the ids that it replaced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_message_ids: Vec<Uuid>,
+    /// For a replay: whether it was cancelled. Its copies may then have been discarded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub was_cancelled: bool,
+}
+
+impl PastAction {
+    /// Whether it took dead messages and made them pending, which clears their failures.
+    fn is_redrive(&self) -> bool {
+        !self.was_waiting && matches!(self.action.as_str(), "redrive" | "reroute")
+    }
 }
 
 pub(crate) struct History {
@@ -105,6 +119,33 @@ impl History {
         rows.truncate(MAX_ENTRIES);
         rows.sort_by_key(newest_first);
         Ok(Self { entries: rows.iter().map(PastAction::from_row).collect(), is_cut })
+    }
+
+    /// The operations that have certainly changed this message, newest first.
+    fn changes_of(&self, id: i64) -> impl Iterator<Item = &PastAction> {
+        self.entries.iter().filter(move |it| it.names_it && it.ids.contains(&id))
+    }
+
+    /// The latest operation that set this message's attempts to 0: `redrive` or `reroute`.
+    pub(crate) fn last_reset(&self, id: i64) -> Option<String> {
+        let reset = self.changes_of(id).find(|it| it.is_redrive() || it.action == "reroute");
+        reset.map(|it| it.action.clone())
+    }
+
+    pub(crate) fn was_redriven(&self, id: i64) -> bool {
+        self.changes_of(id).any(PastAction::is_redrive)
+    }
+
+    /// The rows that lost this message id in a redrive, each with a sentence that says so.
+    pub(crate) fn renamed(&self, message_id: Uuid) -> impl Iterator<Item = (i64, String)> {
+        let redrives =
+            self.entries.iter().filter(move |it| it.former_message_ids.contains(&message_id));
+        redrives.flat_map(|PastAction { ids, actor, acted_at, .. }| {
+            ids.iter().map(move |id| {
+                let when = format!("a redrive by {actor} at {acted_at} gave it a new one");
+                (*id, format!("message {id} had this message id until {when}"))
+            })
+        })
     }
 
     /// `it was discarded by ada at 2026-11-30T18:00:00.000Z: order is void`. Several messages can

@@ -102,7 +102,8 @@ found AS (
       AND (gone.id <= coalesce(r.position, gone.id) OR r.selection ->> 'message_id' = $2::uuid::text)
 )
 SELECT (extract(epoch FROM r.acted_at) * 1000)::bigint AS acted_ms, r.actor, r.db_user, 'replay' AS action, r.reason, entry.names_it,
-       entry.ids, NULL::text AS moved_from, r.selection ->> 'to' AS sent_to, false AS was_waiting, r.id AS audit_id
+       entry.ids, NULL::text AS moved_from, r.selection ->> 'to' AS sent_to, false AS was_waiting, '{}'::uuid[] AS former_message_ids,
+       coalesce((SELECT is_cancelled FROM outbox.replay WHERE id = entry.id), false) AS was_cancelled, r.id AS audit_id
 FROM (
     SELECT id, bool_or(names_it) AS names_it, array_remove(array_agg(DISTINCT subject_id), NULL) AS ids
     FROM found
