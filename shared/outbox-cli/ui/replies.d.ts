@@ -51,6 +51,11 @@ type AuditRow = {
   reason: string;
 };
 
+type Clue = {
+  id: number | null;
+  text: string;
+};
+
 type DatabaseStatus = {
   takes_writes: boolean;
   schema_version: number;
@@ -61,6 +66,14 @@ type DatabaseStatus = {
   storage: TableStorage;
 };
 
+type DeadCause = {
+  held_groups: number;
+  destination: string;
+  code: string | null;
+  messages: number;
+  oldest_dead_seconds: number;
+};
+
 type DeadCount = {
   destination: string;
   code: string | null;
@@ -69,7 +82,7 @@ type DeadCount = {
 };
 
 type DeadLetters = {
-  groups: Array<DeadCount>;
+  groups: Array<DeadCause>;
   is_partial: boolean;
   meanings: { [key in string]: Meaning };
 };
@@ -277,6 +290,7 @@ type Page = {
   selection?: MessageSelection;
   purged?: string;
   discarded?: string;
+  clues?: Array<Clue>;
 };
 
 type PastAction = {
@@ -290,6 +304,8 @@ type PastAction = {
   moved_from?: string | null;
   sent_to?: string | null;
   was_waiting?: boolean;
+  former_message_ids?: Array<string>;
+  was_cancelled?: boolean;
 };
 
 type Paused = {
@@ -469,6 +485,8 @@ type ShownMessage = {
   can_redrive?: boolean | null;
   ahead_id?: number | null;
   attempts: number;
+  attempts_since?: string | null;
+  was_redriven?: boolean;
   lost_claims: number;
   created_at: string;
   age_seconds: number;
