@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { outbox, queue, visit } from "./stage.js";
+import { outbox, visit } from "./stage.js";
 
 const enqueued = (destination, n, columns = {}) => {
   const all = { destination: `'${destination}'`, message_type: "'t'", payload: "'{}'", ...columns };
@@ -70,23 +70,32 @@ test("a pause says that claimed messages still go out, and when that has ended",
   await ada.inspects("settling");
   shop.sql("UPDATE outbox.message SET dispatched_at = now(), locked_until = NULL WHERE id <= 3");
   await ada.sees("The pause has settled: no message is claimed");
+  shop.sql("UPDATE outbox.destination SET paused_at = NULL, paused_by = NULL, pause_reason = NULL");
+  await ada.sees("The pause has since been ended");
+  assert.equal(await ada.page.getByText("no more go out").count(), 0);
 });
 
-test("the target is the running relay's again once another relay has stopped", async (t) => {
-  const [shop, orders, invoices] = [outbox(t), await queue(t), await queue(t)];
-  shop.relay({ orders: orders.url });
+test("a refused relay leaves the running relay's target on the page, and is a problem once it is the only one", async (t) => {
+  const shop = outbox(t);
+  // A destination keeps no target in an emulator's account. Nothing is sent, so these queues need not exist.
+  const [kept, other] = ["111122223333", "444455556666"].map((account) => `${process.env.AWS_ENDPOINT_URL}/${account}/orders`);
+  const running = shop.relay({ orders: kept });
   const ada = await visit(t, await shop.ui().link());
-  const recorded = () => shop.sql("SELECT target FROM outbox.destination WHERE name = 'orders'");
-  async function until(isDone) {
-    for (const deadline = Date.now() + 120_000; !(await isDone()); await ada.page.waitForTimeout(200)) assert.ok(Date.now() < deadline);
-  }
-  await until(() => recorded() === orders.url);
-  await shop.relay({ orders: invoices.url }, "--until-drained").ended;
-  shop.sql("UPDATE outbox.destination SET target_seen_at = now() - interval '61 s'");
-  shop.sql("SELECT outbox.enqueue('orders', 't', '{}')");
-  await until(async () => (await orders.size()) > 0);
+  const target = ada.page.locator(".summary").getByText(kept);
+  await ada.sees("→ orders");
+  shop.relay({ orders: other });
+  await ada.sees("A relay with the kept target runs too");
+  await ada.sees("All is well");
   await ada.opens("#/destination?name=orders");
-  await ada.sees(orders.url);
+  await target.waitFor();
+
+  await running.stop();
+  await ada.sees("No relay with the kept target has shown up lately");
+  await ada.sees("correct the refused relay's");
+  await target.waitFor();
+  await ada.inspects("refused-relay");
+  await ada.follows("Overview");
+  await ada.sees("1 problem");
 });
 
 test("a discard does not say that it left messages alone which a colleague has deleted", async (t) => {
@@ -195,4 +204,53 @@ test("a payload keeps its direction, and says that it is base64 or how to see al
   for (const text of ["24 bytes of encoded application/x-protobuf", "Base64 of 17 bytes"]) await ada.sees(text);
   await open(3);
   await ada.sees("Untick Formatted to see all of them");
+});
+
+test("a replay to an unknown destination needs a tick, and its estimate follows the rate", async (t) => {
+  const { shop, ada } = await consoleWith(t, enqueued("orders", 120, SENT) + enqueued("billing", 1));
+  await ada.opens("#/replays?destination=orders");
+  await ada.types("Send to", "biling");
+  await ada.page.getByLabel("Same ids").check();
+  await ada.presses("Dry run");
+  await ada.types("Messages a second", "2");
+  await ada.sees("at least 60 s at 2 a second");
+  await ada.types("Messages a second", "1000");
+  await ada.types("Reason", "lost");
+  await ada.presses("Replay");
+  await ada.sees("No relay or message has the destination biling");
+  await ada.inspects("replay-unknown");
+  assert.equal(shop.sql("SELECT count(*) FROM outbox.replay"), "0");
+  await ada.ticks("biling is the right name");
+  await ada.confirms("Replay", "lost");
+  await ada.sees("has queued 120 messages");
+});
+
+test("a replay that ends in the background leaves the ticks of a search alone", async (t) => {
+  const { shop, ada } = await consoleWith(t, enqueued("orders", 1, SENT) + enqueued("emails", 2, DEAD));
+  const { promise: isTicked, resolve } = Promise.withResolvers();
+  await ada.page.route("**/command", async (route) => {
+    const { command, dry_run } = route.request().postDataJSON();
+    if (command === "replay" && !dry_run) await isTicked;
+    await route.fallback();
+  });
+  await ada.opens("#/replays?destination=orders");
+  await ada.page.getByLabel("Same ids").check();
+  await ada.presses("Dry run");
+  await ada.confirms("Replay", "lost");
+  await ada.opens("#/search?status=dead");
+  await ada.ticks("Tick #2");
+  resolve();
+  await ada.sees("has queued 1 message");
+  await ada.presses("Discard dead messages");
+  await ada.confirms("Discard", "void");
+  assert.equal(shop.sql("SELECT id FROM outbox.message WHERE dead_at IS NOT NULL"), "3");
+});
+
+test("a name that no relay or message has gets no state and no actions", async (t) => {
+  const { ada } = await consoleWith(t, enqueued("orders", 1, SENT));
+  await ada.opens("#/destination?name=ordrs");
+  await ada.sees("No relay or recent message has this destination");
+  assert.equal(await ada.page.getByRole("button", { name: /^Pause/ }).count(), 0);
+  await ada.opens("#/destination?name=orders");
+  await ada.sees("nothing waiting");
 });

@@ -85,7 +85,9 @@ test("a discard and a re-route say how many held messages they release, or what 
     await ada.presses(`${verb} all dead letters of orders with no_route`);
     await ada.sees("this matches 7 messages");
   };
-  await ada.follows("Open message");
+  await ada.follows("See why");
+  await ada.sees(/Holds \d+ groups/);
+  await ada.opens("#/message?id=1");
   await ada.sees("without its dead message, see this page");
   await ada.follows("orders");
   for (const verb of ["Redrive", "Re-route", "Discard"]) {
@@ -107,4 +109,34 @@ test("a discard and a re-route say how many held messages they release, or what 
   await ada.sees("held messages could not be counted");
   await ada.confirms("Discard", "obsolete");
   await ada.sees("Discarded 7 messages");
+});
+
+test("dead letters that hold groups come first, and say what they hold", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`
+    INSERT INTO outbox.message (destination, message_type, payload, dead_at, dead_reason, last_error_code, message_group, holds_group)
+    SELECT name, 't', '{}', now(), 'refused', code, prefix || n, name = 'orders'
+    FROM (VALUES ('emails', 'no_route', 'e', 7), ('orders', 'no_route', 'a', 3), ('orders', 'too_large', 'b', 1)) AS cause (name, code, prefix, size),
+      generate_series(1, size) AS n;
+    INSERT INTO outbox.message (destination, message_type, payload, message_group)
+    SELECT 'orders', 't', '{}', name FROM unnest(ARRAY['a1', 'a1', 'a2', 'b1', 'b1', 'free']) AS name`);
+  const ada = await visit(t, await shop.operatorUi().link());
+  await ada.follows("Dead letters");
+  await ada.sees("5 messages of this destination are held");
+  const cards = await ada.page.getByRole("article").allTextContents();
+  assert.deepEqual(
+    cards.map((text) => [text.match(/^\w+ (no_route|too_large)/)[0], text.match(/Holds \d groups?/)?.[0]]),
+    [
+      ["orders no_route", "Holds 3 groups"],
+      ["orders too_large", "Holds 1 group"],
+      ["emails no_route", undefined],
+    ],
+  );
+  await ada.inspects("dead-held");
+  await ada.presses("Discard all dead letters of orders with no_route");
+  await ada.sees("This releases 3 held messages");
+  assert.doesNotMatch(await ada.page.getByRole("dialog").textContent(), /redrive/);
+  await ada.opens("#/destination?name=orders");
+  await ada.sees("Held behind dead letters: 5 of the waiting messages");
+  await ada.inspects("destination-held");
 });

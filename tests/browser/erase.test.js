@@ -118,3 +118,30 @@ test("a message's page erases only that message", async (t) => {
   await ada.sees("Erased 1 message.");
   assert.equal(shop.sql("SELECT id FROM outbox.message WHERE payload = ''"), "2");
 });
+
+test("a replay that reaches into the archive is refused without it, but one message is sent again without advice", async (t) => {
+  const [shop, bucket] = [outbox(t), await versionedBucket(t)];
+  shop.sql(`${SENT} INSERT INTO outbox.message (destination, message_type, payload, dispatched_at) VALUES ('orders', 't', '{}', now())`);
+  execFileSync(`${PROGRAMS}/outbox`, ["purge"], { env: { ...shop.env, OUTBOX_ARCHIVE: bucket.url, OUTBOX_RETENTION_HOURS: "1" } });
+  const ada = await visit(t, await shop.ui().link());
+  const dialog = ada.page.getByRole("dialog");
+  await ada.opens("#/message?id=5");
+  await ada.presses("Send again");
+  await ada.sees("this matches 1 message");
+  assert.doesNotMatch(await dialog.textContent(), /archive/);
+
+  await ada.opens("#/replays?destination=orders&sent_since=40d");
+  await ada.page.getByLabel("Same ids").check();
+  await ada.presses("Dry run");
+  await dialog.getByRole("alert").getByText(bucket.url).waitFor();
+  assert.ok(await dialog.getByRole("button", { name: "Replay" }).isDisabled());
+  await ada.inspects("replay-refused");
+  await ada.presses("Cancel");
+  await ada.types("Archive (--archive)", bucket.url);
+  await ada.presses("Dry run");
+  await ada.sees("this matches 5 messages");
+  await ada.confirms("Replay", "lost queue");
+  await ada.sees("has queued 5 messages");
+  await ada.opens("#/message?id=5");
+  await ada.sees(/^A replay by/);
+});

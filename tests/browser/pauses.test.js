@@ -57,3 +57,68 @@ test("a retry leaves a pause alone that began after the page was loaded", async 
   await ada.sees(/It is still paused by bob .*: restoring the ledger/);
   assert.equal(shop.sql("SELECT paused_by FROM outbox.destination WHERE paused_at IS NOT NULL"), "bob");
 });
+
+test("an open dialog does not end a pause that began after it was opened", async (t) => {
+  const shop = outbox(t);
+  shop.sql(paused("orders", "dana", "new queue"));
+  const ada = await visit(t, await shop.operatorUi().link());
+  await ada.follows("Destinations");
+  await ada.presses("Resume orders");
+  await ada.sees("This ends a pause");
+  shop.sql("UPDATE outbox.destination SET paused_at = now(), paused_by = 'eve', pause_reason = 'do not resume'");
+  await ada.sees(/A newer pause stays. Paused by eve/);
+  await ada.inspects("newer-pause");
+  await ada.confirms("Resume", "the queue is ready");
+  await ada.sees(/Nothing changed.*It is still paused by eve/s);
+  assert.equal(shop.sql("SELECT paused_by FROM outbox.destination WHERE paused_at IS NOT NULL"), "eve");
+});
+
+test("a redrive and a re-route name the new pause of the destination that gets the messages", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`INSERT INTO outbox.message (destination, message_type, payload, dead_at, dead_reason, last_error_code)
+    SELECT name, 't', '{}', now(), 'refused', 'no_route' FROM unnest(ARRAY['mail', 'orders']) AS name;
+    ${paused("mail", "dana", "new provider")} UPDATE outbox.destination SET paused_at = now()`);
+  const ada = await visit(t, await shop.operatorUi().link());
+  const waits = (where) => where.getByText(/Messages wait until the pause of mail ends. Paused by dana/);
+  const [dialog, bar] = [ada.page.getByRole("dialog"), ada.page.locator(".result")];
+  await ada.follows("Dead letters");
+  await ada.presses("Redrive all dead letters of mail with no_route");
+  await waits(dialog).waitFor();
+  await ada.confirms("Redrive", "routed");
+  await waits(bar).waitFor();
+  await ada.inspects("redrive-paused");
+  await ada.presses("Dismiss");
+
+  await ada.presses("Re-route all dead letters of orders with no_route");
+  await ada.sees("this matches 1 message");
+  assert.equal(await waits(dialog).count(), 0);
+  await ada.types("New destination", "mail");
+  await waits(dialog).waitFor();
+  await ada.confirms("Re-route", "moved");
+  await waits(bar).waitFor();
+  shop.sql("UPDATE outbox.destination SET paused_at = NULL, paused_by = NULL, pause_reason = NULL");
+  await waits(bar).waitFor({ state: "detached" });
+});
+
+test("the audit tells a retry from the end of a pause, and a long reason breaks no date", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`${paused("billing", "dana", "new queue")}
+    INSERT INTO outbox.destination (name, failed_requests, last_error_code, breaker_opened_at, probe_at)
+    VALUES ('orders', 5, 'NonExistentQueue', now(), now() + interval '1 hour')`);
+  const ada = await visit(t, await shop.operatorUi().link());
+  await ada.presses("Retry orders");
+  await ada.confirms("Retry", `https://tickets.example/${"a".repeat(300)}`);
+  await ada.follows("Destinations");
+  await ada.presses("Resume billing");
+  await ada.confirms("Resume", "ready");
+  await ada.follows("Audit");
+  await ada.sees("closed the breaker of: orders");
+  assert.deepEqual(await ada.page.locator("td .badge").allTextContents(), ["resume", "retry"]);
+  const nLines = (cell) => {
+    const range = document.createRange();
+    range.selectNodeContents(cell);
+    return range.getClientRects().length;
+  };
+  assert.equal(await ada.page.locator('td[data-label="When"]').first().evaluate(nLines), 1);
+  await ada.inspects("audit-retry");
+});

@@ -111,3 +111,13 @@ test("a console that was started for one source serves no other", async (t) => {
   await ada.page.goto(`${new URL(link).origin}/?source=globex`);
   await ada.sees("started with --source acme");
 });
+
+test("Back from a source keeps the search in the list of sources", async (t) => {
+  const ada = await visit(t, await tenants(t).ui().link());
+  await ada.types("Find a source", "glob");
+  await ada.follows("globex");
+  await ada.sees("All sources");
+  await ada.page.goBack();
+  await ada.sees("1 message");
+  assert.equal(await ada.page.getByLabel("Find a source").inputValue(), "glob");
+});

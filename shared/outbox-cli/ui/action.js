@@ -1,13 +1,13 @@
 // The changes to messages and destinations. Each shows a dry run if it has one, and takes a reason.
 
-import { send, session, useKnownDestinations } from "./api.js";
+import { send, session } from "./api.js";
 import { DryRun } from "./counts.js";
-import { Dialog, openDialog, rateField, reasonField, UNANSWERED, useStatus, Warnings } from "./dialog.js";
+import { Dialog, openDialog, rateField, reasonField, UNANSWERED, useNameCheck, useStatus, Warnings } from "./dialog.js";
 import { html, useState } from "./libraries.js";
 import { DestinationField, useFirst } from "./parts.js";
-import { Settling } from "./pause.js";
+import { Settling, whatIsPaused, whose } from "./pause.js";
 import { deadIds } from "./result.js";
-import { ago, counted, time, visible } from "./words.js";
+import { counted } from "./words.js";
 
 const VERBS = /** @type {const} */ ({
   Redrive: { command: "redrive", past: "Redrove", effect: "The relay will try again. Fix the cause first." },
@@ -59,31 +59,21 @@ function Action({ verb, what, selected, isLarge, destination }) {
   // If even `status` gave up counting, the dry run waits for a click.
   const [isCounted, setCounted] = useState(!isLarge);
   const [preview, setPreview] = useState(/** @type {Outcome | undefined} */ (undefined));
-  const known = useKnownDestinations();
-  const [unknown, setUnknown] = useState("");
+  // A failed lookup must not prevent a pause.
+  const { known, checkName, nameBox } = useNameCheck(verb === "Pause");
+  const [to, setTo] = useState("");
   const status = useStatus();
   const isAboutPause = (command === "pause" || command === "resume") && !selected.group;
-  // A resume ends only the pause that the dialog shows, and a retry ends none.
-  const shownPause = status?.pauses.find((pause) => pause.destination === (destination ?? "*"));
-  const pauseToEnd = verb === "Resume" && isAboutPause ? shownPause?.since : undefined;
+  // A resume ends only the pause that the dialog showed when it opened, and a retry ends none.
+  const ownPause = status?.pauses.find((pause) => pause.destination === (destination ?? "*"));
+  const [firstPause] = useState(ownPause);
+  const pauseToEnd = verb === "Resume" && isAboutPause ? firstPause?.since : undefined;
   const limits = { paused_since: pauseToEnd, keep_pause: (command === "resume" && isAboutPause && !pauseToEnd) || undefined };
-
-  /** A failed lookup must not prevent a pause. @param {string} name */
-  async function isKnown(name) {
-    if (known.some((it) => it.name === name) || status?.destinations.some((it) => it.destination === name)) return true;
-    const lookup = send("knows_destination", { destination: name });
-    return verb === "Pause" ? lookup.catch(() => true) : lookup;
-  }
 
   /** @type {DialogProps["onConfirm"]} */
   async function confirm({ rate, accepted, ...terms }, { isOpen, begin }) {
     if (verb === "Re-route" && !terms.to?.trim()) throw new Error("name the new destination");
-    // Going ahead takes a tick, which a double click can't give.
-    const name = verb === "Pause" ? destination : terms.to;
-    if (name && !(accepted && name === unknown) && !(await isKnown(name))) {
-      setUnknown(name);
-      throw new Error(`No relay or message has the destination ${visible(name)}. Correct its name, or tick the box above`);
-    }
+    await checkName(verb === "Pause" ? destination : terms.to, accepted);
     // Other messages arrive, die and fall due while the dialog is open.
     // The count's times and its cutoff keep the change to those that were counted.
     const { since, until, dead_after, dead_before } = preview?.selection ?? selection;
@@ -105,6 +95,7 @@ function Action({ verb, what, selected, isLarge, destination }) {
       text: describe(verb, what, outcome, preview?.matched),
       details,
       redrive,
+      sentTo: nRedriven ? (terms.to ? [terms.to] : found) : undefined,
       tone: pause && !outcome.resumed ? "warn" : "info",
     };
   }
@@ -114,29 +105,32 @@ function Action({ verb, what, selected, isLarge, destination }) {
   const canIncludeTried = selected.pending && verb !== "Send now";
   const triedLabel = "Include messages that were already attempted, and may have arrived";
   const found = hasDryRun ? [...(preview?.dead_letters ?? []), ...(preview?.pending ?? [])].map((it) => it.destination) : undefined;
+  const except = verb === "Discard" ? ["paused", "dead", "groups_held"] : isAboutPause ? ["paused"] : [];
+  const isOutdated = Boolean(pauseToEnd) && ownPause?.since !== pauseToEnd;
+  const usualEffect = isOutdated ? "The pause that you meant to end has already ended." : VERBS[verb].effect;
   const effect = [
-    selected.group ? "The group continues without its dead message. A later redrive arrives out of order." : VERBS[verb].effect,
+    selected.group ? "The group continues without its dead message. A later redrive arrives out of order." : usualEffect,
     selected.pending && verb === "Re-route" && " A message moves only if all earlier ones of its group move too.",
     canIncludeTried && !tried && " Messages that were already attempted are left out, unless you include them below.",
   ];
   return html`
     <${Dialog} title="${verb} ${what}" effect=${effect} verb=${verb} isDestructive=${verb === "Discard"}
       isReady=${hasDryRun ? Boolean(preview?.matched) : isCounted || isAboutPause} onConfirm=${confirm}>
-      ${isAboutPause && html`<${Pauses} verb=${verb} destination=${destination} />`}
-      ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} required />`}
-      ${unknown && html`<label class="box warn check" key=${unknown}><input type="checkbox" name="accepted" />${visible(unknown)} is the right name</label>`}
+      ${isAboutPause && html`<${Pauses} verb=${verb} destination=${destination} isOutdated=${isOutdated} />`}
+      ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} onChoice=${setTo} required />`}
+      ${nameBox}
       ${reasonField({ autofocus: isAboutPause })}
       ${command === "redrive" && !selected.pending && selected.ids?.length !== 1 && rateField("Messages a second, per destination (can't be changed later)", "no limit")}
       ${canIncludeTried && html`<label class="check"><input type="checkbox" checked=${tried} onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
       ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
       ${hasDryRun && html`<${DryRun} verb=${verb} selection=${selection} onCount=${setPreview} />`}
-      <${Warnings} destination=${destination} found=${found} except=${verb === "Discard" || isAboutPause ? "paused" : undefined} />
+      <${Warnings} destination=${destination} found=${found} except=${except} to=${verb === "Re-route" ? to : undefined} />
     <//>`;
 }
 
 /** Says whose pause a pause would find, or a resume would end, and which pauses stay.
- * @param {{verb: Button, destination?: string}} props */
-function Pauses({ verb, destination = "*" }) {
+ * @param {{verb: Button, destination?: string, isOutdated: boolean}} props */
+function Pauses({ verb, destination = "*", isOutdated }) {
   const pauses = useStatus()?.pauses ?? [];
   const own = pauses.find((pause) => pause.destination === destination);
   const others = pauses.filter((pause) => pause !== own && [destination, pause.destination].includes("*"));
@@ -144,13 +138,10 @@ function Pauses({ verb, destination = "*" }) {
   /** @param {string} heading @param {ActivePause} pause */
   const note = (heading, pause) => html`<p class="box warn" role="note"><b>${heading}.</b> Paused ${whose(pause)}</p>`;
   /** @param {ActivePause} pause */
-  const stays = (pause) => note(`The pause of ${pause.destination === "*" ? "all destinations" : visible(pause.destination)} stays`, pause);
-  return [own && note(verb === "Resume" ? "This ends a pause" : "There is a pause already", own), shown.map(stays), more];
+  const stays = (pause) => note(`The pause of ${whatIsPaused(pause)} stays`, pause);
+  const heading = verb !== "Resume" ? "There is a pause already" : isOutdated ? "A newer pause stays" : "This ends a pause";
+  return [own && note(heading, own), shown.map(stays), more];
 }
-
-/** @param {ActivePause} pause */
-const whose = ({ by, since, seconds, reason }) =>
-  html`by <bdi>${by}</bdi> ${ago(seconds)}, at ${time(since)}${reason ? html`: <q><bdi>${reason}</bdi></q>` : "."}`;
 
 /** @param {Button} verb @param {string} what @param {Outcome} outcome */
 function describe(verb, what, { redriven, discarded, skipped, already_there, expired, paused, resumed, note }, nCounted = 0) {
@@ -166,6 +157,7 @@ function describe(verb, what, { redriven, discarded, skipped, already_there, exp
     expired && `Skipped ${counted(expired)} that expired. To send such messages late, select them by their code.`,
     already_there && `Did not move ${counted(already_there)}: the new destination already has them, or their message ids.`,
     nChanged > 0 && `${counted(nChanged)} no longer matched: sent, changed or deleted since the count.`,
+    verb === "Retry" && resumed && "A message that has failed waits for its next attempt, and its problem stays until then.",
     note && `Note: ${note}.`,
   ];
   return sentences.filter(Boolean).join(" ");

@@ -99,7 +99,7 @@ function Frame({ route, query, visit }) {
       <h1 tabindex="-1">${title}</h1>
       ${knowsRights ? html`<${route.view} key=${visit} query=${query} status=${status} />` : empty("Loading…")}
       <${Dialogs} status=${status.data} />
-      <${Results} />
+      <${Results} status=${current} />
     </main>`;
 }
 

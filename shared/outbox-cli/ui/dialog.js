@@ -1,9 +1,10 @@
 // Every change is confirmed in a dialog, which then reports the result.
 
 import { advice, errorText } from "./advice.js";
-import { refresh, source, useEvent } from "./api.js";
+import { refresh, send, source, useEvent, useKnownDestinations } from "./api.js";
 import { createContext, html, useContext, useLayoutEffect, useRef, useState } from "./libraries.js";
 import { field, submitted, useFirst } from "./parts.js";
+import { pausesOf, waitsFor } from "./pause.js";
 import { report } from "./result.js";
 import { sentence, visible } from "./words.js";
 
@@ -29,25 +30,55 @@ export function Dialogs({ status }) {
 }
 
 /** What `status` advises for this destination, or for those that a dry run has found. The change may end a problem, and its advice would vanish unread.
- * @param {{destination?: string, found?: string[], except?: string}} props Without the first two, it advises for all.
- * `except` is the code of a problem whose advice would undo or repeat the change. */
-export function Warnings({ destination, found, except }) {
+ * @param {{destination?: string, found?: string[], except?: string[], to?: string}} props Without the first two, it advises for all.
+ * `except` has the codes of the problems whose advice would undo or repeat the change. `to` is the new destination of a move. */
+export function Warnings({ destination, found, except = [], to }) {
+  const status = useStatus();
   const names = destination ? [destination] : found;
+  // `status` calls only a long pause a problem, but a new one holds the messages back too.
+  const pauses = except.includes("paused") ? [] : pausesOf(status, to === undefined ? names : [to]);
+  const [shownPauses, morePauses] = useFirst(pauses, 3);
   /** @param {Problem} it */
-  const applies = (it) => it.code !== except && (it.destination ? !names || names.includes(it.destination) : it.severity === "critical");
-  const [shown, more] = useFirst(useStatus()?.problems.filter(applies) ?? [], 3);
+  const applies = (it) =>
+    !["paused", ...except].includes(it.code) && (it.destination ? !names || names.includes(it.destination) : it.severity === "critical");
+  const [shown, more] = useFirst(status?.problems.filter(applies) ?? [], 3);
   const warnings = shown.map(
     ({ title, text, next, destination: name }) =>
       html`<p class="box warn" role="note"><b>${title ?? text}${name && !destination && ` (${visible(name)})`}:</b> ${next && advice(next)}</p>`,
   );
-  return [warnings, more];
+  return [shownPauses.map((pause) => html`<p class="box warn" role="note">${waitsFor(pause)}</p>`), morePauses, warnings, more];
+}
+
+/** Guards against a misspelt destination. `checkName` throws for an unknown one, until the operator ticks `nameBox`. A double click can't do that.
+ * @param {boolean} [isLookupOptional] Whether to go ahead if the lookup fails. */
+export function useNameCheck(isLookupOptional) {
+  const known = useKnownDestinations();
+  const status = useStatus();
+  const [unknown, setUnknown] = useState("");
+  /** @param {string | undefined} name @param {string} [accepted] The box's value in the form. */
+  async function checkName(name, accepted) {
+    if (!name || (accepted && name === unknown)) return;
+    if (known.some((it) => it.name === name) || status?.destinations.some((it) => it.destination === name)) return;
+    const lookup = send("knows_destination", { destination: name });
+    if (await (isLookupOptional ? lookup.catch(() => true) : lookup)) return;
+    setUnknown(name);
+    throw new Error(`No relay or message has the destination ${visible(name)}. Correct its name, or tick the box above`);
+  }
+  const nameBox =
+    unknown &&
+    html`<label class="box warn check" key=${unknown}><input type="checkbox" name="accepted" />${visible(unknown)} is the right name</label>`;
+  return { known, checkName, nameBox };
 }
 
 /** @param {object} [attributes] */
 export const reasonField = (attributes) => field("Reason, for the audit", "reason", { required: true, isProse: true, ...attributes });
 
-/** @param {string} label @param {string | number} placeholder */
-export const rateField = (label, placeholder) => field(label, "rate", { type: "number", min: 1, max: 10_000, placeholder });
+/** @param {string} label @param {string | number} placeholder @param {(rate: number) => void} [onRate] */
+export function rateField(label, placeholder, onRate) {
+  /** @param {Event} event */
+  const onInput = (event) => onRate?.(Number(/** @type {HTMLInputElement} */ (event.target).value));
+  return field(label, "rate", { type: "number", min: 1, max: 10_000, placeholder, onInput });
+}
 
 /** @param {DialogProps} props */
 export function Dialog({ title, effect, verb, isDestructive, isReady = true, leave = "Cancel", onConfirm, children }) {
@@ -66,12 +97,12 @@ export function Dialog({ title, effect, verb, isDestructive, isReady = true, lea
     setState({ busy: "Checking…", error: "" });
     try {
       const result = await onConfirm(terms, { isOpen, begin, close });
-      if (result) report(result);
+      if (result) report({ ...result, isLate: !isOpen() });
       close();
     } catch (failure) {
       const error = sentence(/** @type {Error} */ (failure).message);
       if (isOpen()) setState({ busy: "", error });
-      else report({ text: `${verb} failed. ${error}`, tone: "bad" });
+      else report({ text: `${verb} failed. ${error}`, tone: "bad", isLate: true });
     }
     refresh();
   }

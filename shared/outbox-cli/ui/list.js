@@ -8,6 +8,7 @@ import { SKIP_TARGET } from "./keyboard.js";
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./libraries.js";
 import { useMatches } from "./matches.js";
 import { badge, destinationLink, empty, table } from "./parts.js";
+import { isLate } from "./result.js";
 import { remember } from "./suggestions.js";
 import { age, ago, counted, exactTime, link, sentence, visible } from "./words.js";
 
@@ -21,7 +22,7 @@ export function MessageList({ filter, status, isEdited, onFailure }) {
   const [key] = useState(Math.random);
   useLayoutEffect(() => history.replaceState({ ...history.state, key }, ""), []);
   const [ticks, setTicks] = useState(earlier?.ticks ?? /** @type {Ticks} */ (new Set()));
-  useEvent("result", () => setTicks(new Set()));
+  useEvent("result", (event) => isLate(event) || setTicks(new Set()));
   const [showsPayloads, setShowsPayloads] = useState(earlier?.showsPayloads ?? Boolean(filter.payload_matches));
   const { matches, isBusy, isLive, error, goOn } = useMatches(filter, ticks === "all" || ticks.size > 0, showsPayloads, earlier?.matches);
   lastList = { key, matches, ticks, showsPayloads };
@@ -52,12 +53,21 @@ export function MessageList({ filter, status, isEdited, onFailure }) {
     ${tools.some(Boolean) && html`<div class="list-tools">${tools}</div>`}
     ${canAct && html`<${BulkActions} filter=${{ ...filter, ...matches.fixed }} ...${{ matches, status, ticks, isEdited }} onTicks=${setTicks} />`}
     <div class="list" ...${SKIP_TARGET}>
+      ${matches.clues?.map(clueNote)}
       ${[matches.discarded, matches.purged].map((text) => text && html`<p class="box info" role="note">${sentence(text)}</p>`)}
-      ${nSteps > 0 && found.length === 0 && !matches.discarded && likelyMistake(filter)}
+      ${nSteps > 0 && found.length === 0 && !matches.discarded && !matches.clues && likelyMistake(filter)}
       ${found.length > 0 && table("Messages", found, [["Message", name], ...COLUMNS], (item) => item.id)}
       ${nSteps === 0 ? !error && empty("Loading…") : ending(matches, isBusy, isLive, () => isBusy || goOn("older"))}
     </div>`;
 }
+
+/** @param {Clue} clue */
+const clueNote = ({ id, text }) =>
+  html`<p class="box info" role="note">${sentence(text)} ${id && html`<a href=${link("message", { id })}>Open #${id}</a>`}</p>`;
+
+/** An erasure leaves a long digest in place of a group or a correlation id. @param {string | null} name */
+const keyOf = (name) =>
+  name && /^erased:[0-9a-f]{64}$/.test(name) ? html`<${Abridged} text=${name}>${badge("erased")}<//>` : visible(name ?? "");
 
 /** @param {number} id */
 const linkId = (id) => `message-${id}`;
@@ -78,8 +88,8 @@ function useReturnToOpened(found, isBusy) {
 const COLUMNS = [
   ["Status", statusOf],
   ["Destination", (item) => destinationLink(item.destination)],
-  ["Correlation id", (item) => visible(item.correlation_id ?? "")],
-  ["Group", (item) => visible(item.message_group ?? "")],
+  ["Correlation id", (item) => keyOf(item.correlation_id)],
+  ["Group", (item) => keyOf(item.message_group)],
   [
     "Enqueued",
     (item) => html`<${Abridged} text=${exactTime(item.created_at)}>${ago(item.age_seconds + secondsSinceRead(item))}<//>`,
@@ -121,7 +131,8 @@ function likelyMistake({ message_id, payload_matches = "" }) {
   if (message_id) {
     const attribute = html`<code class="term">message_id</code>`;
     const answer = html`SQS, SNS and EventBridge give each message an id of their own, which this search doesn't find.
-      ${" "}Use the received message's attribute ${attribute}, or on a bus the id in the event's detail.`;
+      ${" "}Use the received message's attribute ${attribute}, or on a bus the id in the event's detail.
+      ${" "}If it was replayed some time ago, look among the replay's copies under Replays.`;
     return note("Is this AWS's id?", answer);
   }
 

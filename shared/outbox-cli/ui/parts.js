@@ -93,11 +93,15 @@ export function selectionPairs(selection) {
 }
 
 /** A text field that offers the known destinations, and shows the target of the chosen one.
- * @param {{label: string, name: string, known: KnownDestination[], defaultValue?: string}} props Others go to the input. */
-export function DestinationField({ label, name, known, ...attributes }) {
+ * @param {{label: string, name: string, known: KnownDestination[], defaultValue?: string, onChoice?: (name: string) => void}} props Others go to the input. */
+export function DestinationField({ label, name, known, onChoice, ...attributes }) {
   const [chosen, choose] = useState(attributes.defaultValue ?? "");
   /** @param {Event} event */
-  const onInput = (event) => choose(/** @type {HTMLInputElement} */ (event.target).value);
+  function onInput(event) {
+    const { value } = /** @type {HTMLInputElement} */ (event.target);
+    choose(value);
+    onChoice?.(value);
+  }
   const list = `known-${name}`;
   const offered = known.filter((it) => fitsTextBox(it.name));
   return html`<div>

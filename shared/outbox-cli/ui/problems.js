@@ -71,7 +71,9 @@ function actionFor({ code, destination: name, message_id: id }, status, here) {
   /** @param {string} text @param {string} href */
   const open = (text, href) => html`<a class="button" href=${href}>${text}</a>`;
   if (code === "bookmark_wrong") return null;
-  if (id && code !== "dead") return open("Open message", link("message", { id }));
+  // One message explains only one held group.
+  const holdsMany = code === "groups_held" && status.destinations.some((row) => row.destination === name && row.held_groups > 1);
+  if (id && code !== "dead" && !holdsMany) return open("Open message", link("message", { id }));
   if (code === "consumer_failing") return open("See the messages", link("consumers", {}));
   if (code === "expired") return open("See them", link("dead", { destination, code }));
   if (code === "dead" || code === "groups_held") return open("See why", link("dead", { destination }));

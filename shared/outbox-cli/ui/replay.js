@@ -1,7 +1,7 @@
 // The dialog that sends dispatched messages again. The program `outbox ui` drives a replay, so the tab may close.
 
 import { refresh, send, useOnce } from "./api.js";
-import { Dialog, dryRun, openDialog, rateField, reasonField, Warnings } from "./dialog.js";
+import { Dialog, dryRun, openDialog, rateField, reasonField, useNameCheck, Warnings } from "./dialog.js";
 import { html, useState } from "./libraries.js";
 import { selectionPairs } from "./parts.js";
 import { age, count, counted, link, visible, withTimes } from "./words.js";
@@ -43,11 +43,15 @@ function Start({ what, given, destination }) {
   const live = /** @type {Live<ReplayPreview>} */ (useOnce("replay", { ...request, dry_run: true }));
   const { matched = 0, earlier, rate = "" } = live.data ?? {};
   const [again, setAgain] = useState(false);
+  const [typedRate, setTypedRate] = useState(0);
+  const { checkName, nameBox } = useNameCheck();
   const unfinished = earlier?.ended_at === null ? earlier : undefined;
 
   /** @type {DialogProps["onConfirm"]} */
-  async function start({ reason, rate }, dialog) {
+  async function start({ reason, rate, accepted }, dialog) {
     if (!reason?.trim()) throw new Error("give a reason for the audit");
+    await checkName(given.to, accepted);
+    if (!dialog.isOpen()) return { text: "Cancelled. Nothing changed." };
     const key = (unfinished?.reason ?? reason).trim();
     totals.set(key, matched + (unfinished?.replayed ?? 0));
     // With `counted`, an age means the time that the dry run showed.
@@ -61,15 +65,16 @@ function Start({ what, given, destination }) {
     <${Dialog} title="Replay ${what}" effect="Each message is sent once more. A copy that was sent can't be taken back." verb="Replay"
       isReady=${isReady} onConfirm=${start}>
       ${!given.ids && idsField(setIds)}
-      ${dryRun(live, previewed)}
+      ${dryRun(live, (preview) => previewed({ ...preview, rate: typedRate > 0 ? typedRate : preview.rate }))}
       ${unfinished && html`<p class="box warn">This continues replay ${unfinished.id}, which has the same selection. The count is what is left.</p>`}
       ${
         earlier?.ended_at &&
         html`<label class="box warn check"><input type="checkbox" checked=${again} onChange=${() => setAgain(!again)} />
           Replay ${earlier.id} had the same selection, and copied ${counted(earlier.replayed)}. Send them again.</label>`
       }
+      ${nameBox}
       ${reasonField()}
-      ${given.row_ids?.length !== 1 && rateField("Messages a second", rate)}
+      ${given.row_ids?.length !== 1 && rateField("Messages a second", rate, setTypedRate)}
       <${Warnings} destination=${destination} found=${Object.keys(live.data?.destinations ?? {})} />
     <//>`;
 }
@@ -96,9 +101,11 @@ export async function ended(reply, dialog) {
     dialog.begin(html`<a href=${link("replays")}>See its progress</a>`);
   }
   refresh();
-  const { id, state, replayed, is_earlier, note, notes = [] } = /** @type {Replayed & {note?: string}} */ (await reply);
+  const { id, state, replayed, is_earlier, selection, note, notes = [] } = /** @type {Replayed & {note?: string}} */ (await reply);
   if (state === "cancelled" && cancelledHere.has(id)) return undefined;
   const what = state === "cancelled" ? "was cancelled after" : is_earlier && state === "finished" ? "had finished with" : "has queued";
   const text = `Replay ${id} ${what} ${counted(replayed)}. The relay sends those that still wait.${note ? ` Note: ${note}.` : ""}`;
-  return { text: [text, ...notes].join(" "), tone: state === "finished" ? "good" : "info" };
+  const destination = selection.to ?? selection.destination;
+  const sentTo = replayed > 0 && !is_earlier && destination ? [destination] : undefined;
+  return { text: [text, ...notes].join(" "), sentTo, tone: state === "finished" ? "good" : "info" };
 }

@@ -2,6 +2,7 @@
 
 import { refresh, send, useEvent } from "./api.js";
 import { html, useEffect, useState } from "./libraries.js";
+import { pausesOf, waitsFor } from "./pause.js";
 import { count, link, sentence } from "./words.js";
 
 /** The most ids in one request, and the most requests for one redrive. */
@@ -34,8 +35,11 @@ export async function deadIds({ ids, all, pending, ...filters }, counted) {
 /** @param {Result} result */
 export const report = (result) => dispatchEvent(new CustomEvent("result", { detail: result }));
 
-/** Stands outside the pages, because a change may end after the operator has moved on. */
-export function Results() {
+/** @param {Event} event */
+export const isLate = (event) => /** @type {CustomEvent<Result>} */ (event).detail.isLate;
+
+/** Stands outside the pages, because a change may end after the operator has moved on. @param {{status?: Status}} props */
+export function Results({ status }) {
   const [results, setResults] = useState(/** @type {Result[]} */ ([]));
   useEvent("result", (event) => {
     const result = /** @type {CustomEvent<Result>} */ (event).detail;
@@ -44,11 +48,11 @@ export function Results() {
   /** @param {Result} result */
   const dismiss = (result) => setResults((shown) => shown.filter((other) => other !== result));
   return html`
-    <div class="result" role="status">${results.map((it) => html`<${Bar} key=${it} ...${it} onDismiss=${() => dismiss(it)} />`)}</div>`;
+    <div class="result" role="status">${results.map((it) => html`<${Bar} key=${it} ...${it} status=${status} onDismiss=${() => dismiss(it)} />`)}</div>`;
 }
 
-/** @param {Result & {onDismiss: () => void}} props */
-function Bar({ text, details, tone = "info", redrive, isUnfinished, onDismiss }) {
+/** @param {Result & {status?: Status, onDismiss: () => void}} props */
+function Bar({ text, details, tone = "info", redrive, sentTo, isUnfinished, status, onDismiss }) {
   const { data: seen, error } = useFollowed(redrive?.ids);
   const fate = redrive && seen && fateOf(redrive, seen);
   const isOpen = isUnfinished || (redrive && (!fate || fate.nWaiting > 0));
@@ -58,13 +62,16 @@ function Bar({ text, details, tone = "info", redrive, isUnfinished, onDismiss })
     const opened = /** @type {CustomEvent<View>} */ (event).detail;
     if (opened && !isOpen) onDismiss();
   });
-  const fateTone = fate?.nDead ? "bad" : fate?.nSent && !isOpen && "good";
+  const waitingAt = fate ? fate.waiting.map((message) => message.destination) : (sentTo ?? []);
+  const pauses = waitingAt.length > 0 ? pausesOf(status, waitingAt).slice(0, 3) : [];
+  const fateTone = fate?.nDead ? "bad" : pauses.length > 0 ? "warn" : fate?.nSent && !isOpen && "good";
   return html`
     <div class="box ${fateTone || tone}">
       <div>
         <p>${text} ${redrive && !fate && !error && "Checking whether they are sent…"}</p>
         ${details}
         ${fate && fateView(fate, redrive.nRedriven)}
+        ${pauses.map((pause) => html`<p>${waitsFor(pause)}</p>`)}
         ${error && html`<p>${sentence(`can't check whether they were sent: ${error}`)}</p>`}
       </div>
       <button onClick=${onDismiss}>Dismiss</button>

@@ -30,6 +30,7 @@ type Matches = {
   fixed?: Filter;
   purged?: string;
   discarded?: string;
+  clues?: Clue[];
 };
 /** The ids of the ticked rows, or all matches including those not shown. */
 type Ticks = Set<number> | "all";
@@ -53,10 +54,14 @@ type Result = {
   details?: View;
   tone?: string;
   redrive?: { ids: number[]; nRedriven: number; nLeftDead: number };
+  /** The destinations where its messages now wait. */
+  sentTo?: string[];
   /** It replaces an earlier result with the same topic. */
   topic?: string;
   /** It lists work that is left, so it stays while the operator does that. */
   isUnfinished?: boolean;
+  /** Its dialog was closed before, so the operator may be busy with something else. */
+  isLate?: boolean;
 };
 
 /** `begin` shows that the change can no longer be stopped. */

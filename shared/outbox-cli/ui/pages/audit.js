@@ -25,14 +25,16 @@ export function Audit({ query }) {
   );
 }
 
-/** The table calls a move of dead letters a redrive. @param {AuditRow} entry */
+/** The table calls a move of dead letters a redrive, and a retry a resume. @param {AuditRow} entry */
 function actionOf({ action, selection }) {
+  if (selection.breaker_only) return badge("retry");
   return badge(action === "reroute" || (action === "redrive" && selection.to) ? "re-route" : action.replace("give_up", "give-up"));
 }
 
 /** @param {AuditRow} entry */
 function selection(entry) {
   if (["pause", "resume"].includes(entry.action) && entry.selection.destination === "*") return "all destinations";
+  if (entry.selection.breaker_only) return pairs({ "closed the breaker of": visible(String(entry.selection.destination)) });
   const parts = Object.entries(entry.selection).filter(([name, value]) => value && !["operation", "unfinished"].includes(name));
   /** @param {unknown} value */
   const brief = (value) => (Array.isArray(value) ? listed(value) : visible(String(value)));

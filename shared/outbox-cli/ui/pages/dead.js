@@ -10,8 +10,8 @@ import { age, count, counted, link, visible } from "../words.js";
 
 const PARTIAL = "There are too many dead letters to count, so older causes may be missing here.";
 
-/** @param {{query: Query}} props */
-export function Dead({ query }) {
+/** @param {PageProps} props */
+export function Dead({ query, status }) {
   const destination = query.destination || undefined;
   const code = query.code || undefined;
   const live = useLive("dead", { destination });
@@ -28,13 +28,19 @@ export function Dead({ query }) {
           <p class="actions">${(groups.length > 1 || is_partial) && actions(["Redrive", "Discard"], destination, code, is_partial, "all")}</p>
         </div>
         ${is_partial && html`<p class="box warn">${PARTIAL} <a href=${link("search", { status: "dead", destination, code })}>Search all of them</a></p>`}
-        ${shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial))}
+        ${shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial, status.data))}
         ${more}`;
     })}`;
 }
 
-/** One cause at one destination. @param {DeadCount} group @param {Meaning} meaning @param {boolean} isPartial */
-export function deadCard({ destination, code, messages, oldest_dead_seconds }, { meaning, advice: cure, can_redrive }, isPartial) {
+/** One cause at one destination. @param {DeadCause} group @param {Meaning} meaning @param {boolean} isPartial @param {Status} [status] */
+export function deadCard(
+  { destination, code, messages, oldest_dead_seconds, held_groups },
+  { meaning, advice: cure, can_redrive },
+  isPartial,
+  status,
+) {
+  const row = status?.destinations.find((it) => it.destination === destination);
   const [verbs, suffix] = redriveVerbs(can_redrive, code);
   // No filter selects "no code", so such a group has no actions of its own.
   return html`
@@ -43,6 +49,7 @@ export function deadCard({ destination, code, messages, oldest_dead_seconds }, {
         <h2>${destinationLink(destination)} ${badge(code ?? "no code", "bad")}</h2>
         <span><b>${count(messages, isPartial)}</b> dead, the oldest for ${age(oldest_dead_seconds)}${isPartial && "+"}</span>
       </div>
+      ${held_groups > 0 && holding(held_groups, isPartial, row)}
       <dl><dt>Meaning</dt><dd>${advice(meaning)}</dd><dt>What to do</dt><dd>${advice(cure)}</dd></dl>
       <p class="actions">
         ${code && actions(verbs, destination, code, isPartial, suffix)}
@@ -50,6 +57,14 @@ export function deadCard({ destination, code, messages, oldest_dead_seconds }, {
         ${code && actions(["Discard"], destination, code, isPartial)}
       </p>
     </article>`;
+}
+
+/** `status` counts the held messages only by destination. @param {number} nGroups @param {boolean} isPartial @param {DestinationRow} [row] */
+function holding(nGroups, isPartial, row) {
+  const behind = row?.held
+    ? ` In all, ${row.is_bounded ? "at least " : ""}${counted(row.held)} of this destination ${row.held === 1 ? "is" : "are"} held behind dead letters.`
+    : "";
+  return html`<p class="box bad"><b>Holds ${isPartial ? "at least " : ""}${counted(nGroups, "group")}.</b>${behind}</p>`;
 }
 
 /** @param {Button[]} verbs @param {string | undefined} destination @param {string | undefined} code */

@@ -20,7 +20,15 @@ function Named({ query, status }) {
   const { name: destination, hours = "1" } = query;
   const known = useLive("destinations", {}, 30);
   const activity = useLive("activity", { hours: Number(hours), destination }, 10);
+  const isKnown = useLive("knows_destination", { destination }, 30).data;
   return loaded(status, (data) => {
+    const isListed = [...data.destinations, ...data.pauses, ...data.breakers, ...data.problems].some(
+      (it) => it.destination === destination,
+    );
+    if (isKnown === false && !isListed) {
+      const search = html`<a href=${link("search", { destination })}>search its older messages</a>`;
+      return empty(html`No relay or recent message has this destination. Check its name, or ${search}.`);
+    }
     /** @type {Destination} */
     const row = data.destinations.find((it) => it.destination === destination) ?? { destination };
     // A relay that doesn't run, or the pause of all, stops this destination too.
@@ -40,9 +48,10 @@ function Named({ query, status }) {
         </p>
       </section>
       ${totals(row, row.is_bounded, destination)}
+      ${Boolean(row.held) && html`<p class="box bad">Held behind dead letters: <b>${count(row.held, row.is_bounded)}</b> of the waiting messages. No relay sends them until their groups are released.</p>`}
       ${waiting(row) > 0 && html`<${Waiting} row=${row} />`}
       ${activitySection(activity, "destination", query)}
-      ${Boolean(row.dead) && html`<h2>Dead letters</h2><${DeadCauses} destination=${destination} />`}`;
+      ${Boolean(row.dead) && html`<h2>Dead letters</h2><${DeadCauses} destination=${destination} status=${data} />`}`;
   });
 }
 
@@ -56,11 +65,14 @@ function target({ data, error }, name) {
     <small>Recorded by a relay ${age(known.seen_seconds_ago)} ago.</small>`;
 }
 
-/** @param {{destination: string}} props */
-function DeadCauses({ destination }) {
+/** @param {{destination: string, status: Status}} props */
+function DeadCauses({ destination, status }) {
   const live = useLive("dead", { destination });
   const [shown, more] = useFirst(live.data?.groups ?? [], 20);
-  return loaded(live, ({ meanings, is_partial }) => [shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial)), more]);
+  return loaded(live, ({ meanings, is_partial }) => [
+    shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial, status)),
+    more,
+  ]);
 }
 
 /** In a box of its own, away from Pause and Resume. @param {{row: Destination}} props */

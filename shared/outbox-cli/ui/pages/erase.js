@@ -67,7 +67,13 @@ const idsIn = (text) => (text.match(/[^\s,#]+/g) ?? []).map((id) => (/^\d{1,15}$
 function Erase({ query }) {
   const { group, correlation_id, ids, message_id, destination, since, until } = query;
   const types = valuesOf(query, "type");
-  const filters = { message_group: group, correlation_id, message_id, destination, message_type: types.length > 0 ? types : undefined };
+  const filters = {
+    message_group: group,
+    correlation_id,
+    message_id: message_id?.trim(),
+    destination,
+    message_type: types.length > 0 ? types : undefined,
+  };
   const selection = { ...filters, ids: ids === undefined ? undefined : idsIn(ids) };
   const places = { archives: valuesOf(query, "archive"), bodies: valuesOf(query, "bodies"), other_outboxes: Boolean(query.other_outboxes) };
   const request = { ...selection, since, until, ...places, skip_s3: Boolean(query.skip_s3) };

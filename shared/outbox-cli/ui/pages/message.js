@@ -98,15 +98,17 @@ function summary(message) {
 /** @typedef {{at: string | null, text: string, isUndated?: boolean}} Step */
 
 /** The row keeps its first failure and who claimed it last, but not when. @param {ShownMessage} message @returns {Step[]} */
-function events({ created_at, first_failed_at, claimed_by, attempts, lost_claims, dead_at, dispatched_at, ...message }) {
+function events({ created_at, first_failed_at, claimed_by, attempts, attempts_since, lost_claims, dead_at, dispatched_at, ...message }) {
   // A failure of AWS or of the whole destination uses up no attempt.
-  const used = attempts === 0 && first_failed_at ? "its failures used up no attempt" : counted(attempts, "attempt");
+  const isFree = attempts === 0 && first_failed_at && !attempts_since;
+  const since = attempts_since ? ` since the ${attempts_since}` : "";
+  const used = isFree ? "its failures used up no attempt" : counted(attempts, "attempt") + since;
   const claims = `${used}${lost_claims ? `, ${lost_claims} without a result` : ""}`;
   const claimedAt = claimed_by && (first_failed_at ?? dead_at ?? dispatched_at ?? created_at);
   return [
     { at: created_at, text: "Enqueued" },
     { at: claimedAt, text: `Claimed, last by ${claimed_by} (${claims})`, isUndated: true },
-    { at: first_failed_at, text: "First failed" },
+    { at: first_failed_at, text: message.was_redriven ? "Failed again" : "First failed" },
     { at: message.status === "pending" ? message.available_at : null, text: "Due" },
     { at: dead_at, text: `Given up (${message.dead_reason})` },
     { at: dispatched_at, text: "Dispatched" },
@@ -118,13 +120,18 @@ function events({ created_at, first_failed_at, claimed_by, attempts, lost_claims
 const actionsOn = ({ id }, audit) => audit.filter(({ action, ids }) => ids?.includes(id) ?? action !== "discard");
 
 /** @param {PastAction} past @returns {Step} */
-function stepOf({ acted_at, action, actor, reason, names_it, moved_from, sent_to, was_waiting }) {
+function stepOf({ acted_at, action, actor, reason, names_it, moved_from, sent_to, was_waiting, former_message_ids, was_cancelled }) {
   const what = action === "redrive" && was_waiting ? "“Send now”" : action;
   const article = `${names_it ? "A" : "May have been part of a"}${/^[aeiou]/.test(what) ? "n" : ""}`;
   const route = [moved_from && ` from ${visible(moved_from)}`, sent_to && ` to ${visible(sent_to)}`].filter(Boolean).join("");
   // A redrive clears the row's failure and death, so only this step still tells of them.
   const wasDead = names_it && !was_waiting && (action === "redrive" || moved_from);
-  return { at: acted_at, text: `${article} ${what}${route} by ${actor}${wasDead ? ", after it was given up" : ""}: ${reason}` };
+  const remarks = [
+    wasDead && ", after it was given up",
+    former_message_ids && `, with a new message id in place of ${former_message_ids.join(" and ")}`,
+    was_cancelled && ", which was cancelled later, so its copy may never have been sent",
+  ];
+  return { at: acted_at, text: `${article} ${what}${route} by ${actor}${remarks.filter(Boolean).join("")}: ${reason}` };
 }
 
 /** @param {Step[]} steps @param {boolean} [isCut] */

@@ -48,7 +48,7 @@ function state({ rank, sources: [first] }) {
 
 export function SourcesPage() {
   const { name, read_only } = session();
-  const [search, setSearch] = useState("");
+  const [search, setSearch] = useState(/** @type {string} */ (history.state?.sourceSearch ?? ""));
   const live = useLive("survey", { search }, 1);
   // The last rows stay while a search loads, so that typing doesn't make the page flicker.
   const last = useRef(live.data);
@@ -58,13 +58,18 @@ export function SourcesPage() {
     document.title = `${nTroubled ? `(${nTroubled}) ` : ""}Sources · Outbox ${name ?? ""}`;
   }, [nTroubled, name]);
   /** @param {Event} event */
-  const onInput = (event) => setSearch(/** @type {HTMLInputElement} */ (event.target).value.trim());
+  function onInput(event) {
+    const sourceSearch = /** @type {HTMLInputElement} */ (event.target).value.trim();
+    // A source's link loads the page anew, so only the browser's history can keep this for Back.
+    history.replaceState({ sourceSearch }, "");
+    setSearch(sourceSearch);
+  }
   /** @param {SourceSurvey} survey */
   const view = (survey) => html`
     ${survey.error && html`<p class="box bad" role="alert">${errorText(survey.error)}</p>`}
     ${survey.n_sources > 0 && totals(survey)}
     <div class="bar" role="search">
-      <label class="joined"><span>Find a source</span><input type="search" autocomplete="off" onInput=${onInput} ...${SEARCH_FIELD} /></label>
+      <label class="joined"><span>Find a source</span><input type="search" autocomplete="off" defaultValue=${search} onInput=${onInput} ...${SEARCH_FIELD} /></label>
       <button disabled=${survey.n_left !== null} onClick=${checkAgain}>Check again</button>
     </div>
     <p class="muted">${freshness(survey)}</p>
