@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { outbox, visit } from "./stage.js";
 
 const run = (shop, ...args) =>
-  execFileSync(`${process.env.PROGRAMS}/outbox`, [...args, "--reason", "ticket 7", "--yes"], { env: shop.env });
+  execFileSync(`${process.env.PROGRAMS}/outbox`, [...args, "--reason", "ticket 7", "--yes"], { env: shop.env, stdio: "pipe" });
 const open = (ada, address) => ada.page.goto(new URL(address, ada.page.url()).href);
 
 test("a story has a move's two destinations and a send now, and a search names who discarded the message", async (t) => {
