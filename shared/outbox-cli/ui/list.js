@@ -10,7 +10,7 @@ import { useMatches } from "./matches.js";
 import { badge, destinationLink, empty, table } from "./parts.js";
 import { isLate } from "./result.js";
 import { remember } from "./suggestions.js";
-import { age, ago, counted, exactTime, link, sentence, visible } from "./words.js";
+import { age, ago, counted, exactTime, link, sentence, visible, withTimes } from "./words.js";
 
 /** The list that was shown last. Its entry in the browser's history has the same key, so Back returns to it.
  * @type {{key: number, matches: Matches, ticks: Ticks, showsPayloads: boolean} | undefined} */
@@ -63,7 +63,7 @@ export function MessageList({ filter, status, isEdited, onFailure }) {
 
 /** @param {Clue} clue */
 const clueNote = ({ id, text }) =>
-  html`<p class="box info" role="note">${sentence(text)} ${id && html`<a href=${link("message", { id })}>Open #${id}</a>`}</p>`;
+  html`<p class="box info" role="note">${sentence(withTimes(text))} ${id && html`<a href=${link("message", { id })}>Open #${id}</a>`}</p>`;
 
 /** An erasure leaves a long digest in place of a group or a correlation id. @param {string | null} name */
 const keyOf = (name) =>
