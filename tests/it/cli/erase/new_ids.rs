@@ -123,6 +123,30 @@ async fn copies_of_other_messages_of_the_same_transaction_are_not_named() {
     assert_eq!(db.value::<String>(kept).await, "a c twin a c a c");
 }
 
+/// Rows 1 to 3 go to `orders`, and 4 to 6 to `mail`. Row 7 equals row 2.
+#[tokio::test]
+async fn an_equal_message_that_the_replay_skipped_does_not_hide_the_copy() {
+    for (selection, copies) in [
+        ("1 2 3", "8, 9, 10"),
+        ("--destination mail", "9"),
+        ("--destination mail --to history", "9"),
+    ] {
+        let db = Database::fresh().await;
+        db.run(
+            "SELECT outbox.enqueue(destination, 't', name)
+             FROM unnest('{orders, orders, orders, mail, mail, mail, orders}'::text[], '{ada, bob, cy, ada, bob, cy, bob}'::text[])
+                  AS given (destination, name)",
+        )
+        .await;
+        db.run(SEND_ALL).await;
+        replay(&db, selection).await;
+        let id = if selection.contains("mail") { 5 } else { 2 };
+        let left =
+            reply(&db, &format!("erase --yes --reason request {id}"), 1).await["left"].to_string();
+        assert!(left.contains(&format!("time of enqueue: {copies}.")), "{selection}: {left}");
+    }
+}
+
 #[tokio::test]
 async fn its_advice_still_finds_a_named_copy_after_a_purge_has_taken_it_and_its_original() {
     let (db, bucket) = tokio::join!(two_customers(), Bucket::create());
