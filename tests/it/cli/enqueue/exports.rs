@@ -61,6 +61,17 @@ async fn exports_of_the_outbox_tables_and_views_are_enqueued_unchanged() {
 }
 
 #[tokio::test]
+async fn what_show_prints_of_a_redriven_message_is_enqueued() {
+    let (from, to) = tokio::join!(with_dead("'a'"), Database::fresh());
+    outbox(&from.url(), &["redrive", "1", "--reason", "mended"]).await;
+    let shown =
+        outbox(&from.url(), &["show", "1", "--payload", "--headers", "--output", "json"]).await;
+    assert!(shown.stdout.contains("was_redriven"), "{}", shown.output);
+    let (code, output) = enqueue(&to.url(), &shown.stdout, &[]).await;
+    assert_eq!((code, to.count("pending").await), (Some(0), 1), "{output}");
+}
+
+#[tokio::test]
 async fn an_export_without_payloads_is_refused_with_the_cause() {
     let db = with_dead("'p'").await;
     for export in [

@@ -28,6 +28,7 @@ const IGNORED_FIELDS: &[&str] = &[
     "age_seconds",
     "ahead_id",
     "attempts",
+    "attempts_since",
     "audit",
     "audit_is_cut",
     "broker_message_id",
@@ -57,6 +58,7 @@ const IGNORED_FIELDS: &[&str] = &[
     "replay_id",
     "skip_to",
     "waits_for",
+    "was_redriven",
     "claim_token",
 ];
 
