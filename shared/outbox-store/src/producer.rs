@@ -16,6 +16,9 @@ use crate::error::Error;
 use crate::schema::name::Schema;
 use crate::statement::{self, sql};
 
+/// Larger payloads cost more to write into JSON and to parse, than a call for each does.
+const MOST_BYTES_IN_JSON: usize = 32 << 10;
+
 /// Those queries for one schema. An error aborts the transaction, like any failed statement.
 #[derive(Clone, Debug)]
 pub struct Producer {
@@ -43,8 +46,11 @@ impl Producer {
         transaction: &Transaction<'_>,
         messages: &[RawMessage<'_>],
     ) -> Result<Vec<i64>, Error> {
+        let payloads = || messages.iter().map(|it| &it.message.payload);
+        let is_large =
+            payloads().map(String::len).sum::<usize>() > messages.len() * MOST_BYTES_IN_JSON;
         // outbox.enqueue_many takes such text for bytes that were passed by mistake.
-        if messages.iter().any(|it| it.message.payload.starts_with(r"\x")) {
+        if is_large || payloads().any(|payload| payload.starts_with(r"\x")) {
             return self.enqueue_each(transaction, messages).await.into_iter().collect();
         }
         let params = [(&Json(messages) as _, Type::JSONB)];
