@@ -11,7 +11,8 @@ from outbox_deploy.template import template_defaults, value_problem
 from test_deploy import INFRA, TEMPLATE
 
 ROOT = INFRA.parent
-OTHER_PAGES = ["README.md", "CHANGELOG.md", "UPGRADING.md", "infra/deploy-script.md", "examples/sandbox/README.md", "tools/release/README.md"]
+OTHER_PAGES = ["README.md", "CHANGELOG.md", "UPGRADING.md"]
+OTHER_PAGES += ["infra/deploy-script.md", "examples/sandbox/README.md", "tools/release/README.md"]
 PAGES = [*(ROOT / name for name in OTHER_PAGES), *ROOT.glob("docs/**/*.md"), *INFRA.glob("*/README.md")]
 NAMES = template_defaults(TEMPLATE).keys()
 COMMAND = re.compile(r"(?:uv run --script |python3 |\./)(?:[\w/-]+/)?deploy (.+)")
