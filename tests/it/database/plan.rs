@@ -350,14 +350,21 @@ fn walks_without_end(plan: &str) -> bool {
     let mut walks = scans.filter(|&n| {
         let condition = lines.get(n + 1).copied().unwrap_or_default();
         let is_bounded = condition.contains("Index Cond: (id = ") || condition.contains("(id <= ");
-        // A generic plan has a one-time filter between the limit and the scan.
-        let mut above = lines[..n].iter().rev();
-        let above =
-            above.find(|line| !line.contains("One-Time Filter") && !line.contains("Result"));
-        let is_limited = above.is_some_and(|line| line.contains("Limit"));
+        // A generic plan has a node with a one-time filter between the limit and the scan.
+        let mut parent = parent_of(&lines, n);
+        while let Some(result) = parent.filter(|&above| lines[above].contains("Result")) {
+            parent = parent_of(&lines, result);
+        }
+        let is_limited = parent.is_some_and(|above| lines[above].contains("Limit"));
         !is_bounded && !is_limited
     });
     walks.next().is_some()
+}
+
+/// The nearest line above that is indented less.
+fn parent_of(lines: &[&str], n: usize) -> Option<usize> {
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    lines[..n].iter().rposition(|line| indent(line) < indent(lines[n]))
 }
 
 /// The indexes that a file's header names.
