@@ -122,3 +122,24 @@ test("the audit tells a retry from the end of a pause, and a long reason breaks 
   assert.equal(await ada.page.locator('td[data-label="When"]').first().evaluate(nLines), 1);
   await ada.inspects("audit-retry");
 });
+
+test("an open dialog does not release a group that another message has held since", async (t) => {
+  const shop = outbox(t);
+  const dies = (id) => `UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true WHERE id = ${id}`;
+  const holders = () => shop.sql("SELECT id FROM outbox.message WHERE holds_group");
+  shop.sql(`SELECT outbox.enqueue('orders', 't', '{}', 'ada') FROM generate_series(1, 3); ${dies(1)}`);
+  const ada = await visit(t, await shop.operatorUi().link());
+  await ada.opens("#/message?id=1");
+  await ada.presses("Resume group ada");
+  shop.sql(`UPDATE outbox.message SET holds_group = false; ${dies(2)}`);
+  await ada.confirms("Resume", "the order is void");
+  await ada.sees("The hold that you meant to end had already ended");
+  assert.equal(holders(), "2");
+
+  await ada.opens("#/message?id=2");
+  await ada.sees("t #2 to");
+  await ada.presses("Resume group ada");
+  await ada.confirms("Resume", "void too");
+  await ada.sees("Resumed group ada");
+  assert.equal(holders(), "");
+});

@@ -87,7 +87,9 @@ function Action({ verb, what, selected, isLarge, destination }) {
     const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) } : undefined;
     // The pause may be newer than the status that the dialog showed.
     const stays = command === "pause" ? "It was already paused" : "It is still paused";
+    const hadEnded = selected.group && !outcome.resumed;
     const details = [
+      hadEnded && html`<p>The hold that you meant to end had already ended. If the group is held again, it stays held.</p>`,
       pause && html`<p>${outcome.resumed ? "This ended the pause" : stays} ${whose(pause)}</p>`,
       command === "pause" && html`<${Settling} destination=${destination} />`,
     ];
@@ -96,7 +98,7 @@ function Action({ verb, what, selected, isLarge, destination }) {
       details,
       redrive,
       sentTo: nRedriven ? (terms.to ? [terms.to] : found) : undefined,
-      tone: pause && !outcome.resumed ? "warn" : "info",
+      tone: hadEnded || (pause && !outcome.resumed) ? "warn" : "info",
     };
   }
 

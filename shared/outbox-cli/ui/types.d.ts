@@ -38,7 +38,13 @@ type Ticks = Set<number> | "all";
 /** The label of a button that changes something. */
 type Button = "Redrive" | "Send now" | "Re-route" | "Discard" | "Pause" | "Resume" | "Retry";
 /** What a change applies to. `group` is the group to resume. */
-type Selected = Omit<Filter, "payload_matches"> & { group?: string; all?: boolean; pending?: boolean; tried?: boolean };
+type Selected = Omit<Filter, "payload_matches"> & {
+  group?: string;
+  held_since?: string;
+  all?: boolean;
+  pending?: boolean;
+  tried?: boolean;
+};
 type ReplayRequest = Omit<Partial<ReplaySelection>, "ids"> & { ids?: string };
 type Intent = { verb: Button; what: string; selected: Selected; isLarge: boolean; destination?: string };
 

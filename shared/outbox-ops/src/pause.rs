@@ -81,6 +81,11 @@ pub struct Resume {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "args", arg(skip))]
     pub paused_since: Option<String>,
+    /// With a group, the `dead_at` of the message that the operator has seen holding it. If that hold
+    /// has ended, any newer one stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub held_since: Option<String>,
     /// Whether to close only the circuit breaker, and to change nothing during a pause.
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(feature = "args", arg(skip))]
@@ -188,6 +193,9 @@ impl Resume {
             _ if self.is_preview && self.target.is_none() => {
                 "`is_preview` only applies to a `target`".to_owned()
             }
+            (None, _) if self.held_since.is_some() => {
+                "`held_since` only applies to a `message_group`".to_owned()
+            }
             (Some(_), _) if self.mine => {
                 "`mine` only applies to a pause, not to a message group".to_owned()
             }
@@ -222,7 +230,8 @@ impl Resume {
         }
         if let Some(group) = &self.message_group {
             store.check_version().await?;
-            let resume = sql!("pause/resume_group.sql", destination, group, actor, reason);
+            let since = self.held_since.as_deref();
+            let resume = sql!("pause/resume_group.sql", destination, group, actor, reason, since);
             let resumed = store.guarded(resume).await?;
             return Ok(Resumed { resumed, note, ..Resumed::default() });
         }

@@ -217,7 +217,10 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("discard_saved_dead", vec![format!("{ids}, {ids}, 'test', '{{}}', 'test'")]),
         ("discard_saved_pending", vec![format!("{ids}, {ids}, 'test', '{{}}', 'test', true")]),
         ("accept_target", vec!["'orders', 'arn', 'test', 'test', 'never', 1000".to_owned()]),
-        ("resume_group", vec!["'orders', 'g', 'test', 'test'".to_owned()]),
+        (
+            "resume_group",
+            vec!["'orders', 'g', 'test', 'test', '2026-11-30T18:00:00.000Z'".to_owned()],
+        ),
         (
             "list",
             vec![

@@ -211,3 +211,23 @@ async fn a_search_for_a_discarded_message_says_who_discarded_it() {
         assert_eq!(other.get("discarded"), None);
     }
 }
+
+#[tokio::test]
+async fn a_resume_of_a_hold_that_was_seen_leaves_a_newer_hold() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    db.insert(2, "'orders'", "'ada'").await;
+    db.run(
+        "UPDATE outbox.message
+         SET dead_at = now() - (3 - id) * interval '1 minute', dead_reason = 'refused', holds_group = id = 2",
+    )
+    .await;
+    for (id, n_held) in [(1, 1), (2, 0)] {
+        let shown = query(&store, json!({"command": "show", "id": id})).await;
+        let resume = json!({"command": "resume", "destination": "orders", "group": "ada",
+                            "held_since": shown["messages"][0]["dead_at"], "reason": "void"});
+        assert_eq!(query(&store, resume).await["resumed"], n_held == 0);
+        let held = "SELECT count(*) FROM outbox.message WHERE holds_group";
+        assert_eq!(db.value::<i64>(held).await, n_held);
+    }
+}

@@ -70,6 +70,8 @@ function summary(message) {
   const isLater = pending_status === "scheduled" || pending_status === "retrying";
   const canReplay = status === "dispatched" && !message.replay_id && !message.erased_at && !session().read_only;
   const selected = isDead ? { ids: [id] } : { ids: [id], pending: true };
+  // Another message may hold the group by the time the operator confirms.
+  const hold = { destination, group: message_group ?? "", held_since: message.dead_at ?? undefined };
   return html`
     <section class="box">
       <h2>${breakable(visible(message_type))} #${id} to ${destinationLink(destination)} ${badge(isLater ? pending_status : status)} ${message.erased_at && badge("erased")}</h2>
@@ -87,7 +89,7 @@ function summary(message) {
         ${isDead && buttons(verbs, what, selected, { destination, suffix })}
         ${isLater && buttons(["Send now"], what, { ...selected, status: pending_status }, { destination })}
         ${status === "pending" && buttons(["Re-route"], what, selected, { destination })}
-        ${holds_group && buttons(["Resume"], `group ${visible(message_group ?? "")}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
+        ${holds_group && buttons(["Resume"], `group ${visible(message_group ?? "")}`, hold, { suffix: "group" })}
         ${isDead && html`<a href=${link("dead", { destination, code: error?.code })}>All with this error</a>`}
         ${ahead_id && html`<a href=${link("message", { id: ahead_id })}>The message ahead of it</a>`}
         ${(isDead || status === "pending") && buttons(["Discard"], what, selected, { destination })}

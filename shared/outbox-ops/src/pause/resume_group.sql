@@ -4,6 +4,7 @@
 --   $2 text  message group
 --   $3 text  actor
 --   $4 text  reason
+--   $5 text  changes nothing unless a message that died at this time, as show prints it, still holds the group; or NULL
 -- Returns changed: false if nothing held it. Its dead messages stay dead.
 -- Uses message_held_idx.
 WITH freed AS (
@@ -13,6 +14,11 @@ WITH freed AS (
       AND m.destination >= $1::text
       AND m.destination <= $1
       AND m.message_group = $2::text
+      AND ($5::text IS NULL OR $5 IN (
+          SELECT to_char(seen.dead_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
+          FROM outbox.message AS seen
+          WHERE seen.holds_group AND seen.destination >= $1 AND seen.destination <= $1 AND seen.message_group = $2
+      ))
     RETURNING m.id
 ),
 counted AS (
