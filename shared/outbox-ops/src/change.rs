@@ -102,7 +102,12 @@ impl Operation {
         let mut selection = self.selection.clone();
         // These two choose the query (`Takes`), and need no filter.
         selection.status.take_if(|status| matches!(status, State::Pending | State::Dead));
-        Criteria { cutoff: self.counted, except_destination: self.to.clone(), ..selection.into() }
+        Criteria {
+            with_erased: !self.is_for_waiting(),
+            cutoff: self.counted,
+            except_destination: self.to.clone(),
+            ..selection.into()
+        }
     }
 
     /// The messages that this verb takes. A redrive restarts a message's age, so it would send

@@ -78,6 +78,21 @@ async fn an_erased_dead_message_can_only_be_discarded() {
 }
 
 #[tokio::test]
+async fn a_discard_finds_an_erased_message_by_its_name_and_keeps_that_name_out_of_the_audit() {
+    for selection in ["--group ada", "--correlation-id of-ada"] {
+        let db = Database::fresh().await;
+        customers(&db).await;
+        db.run("DELETE FROM outbox.message WHERE id = 3").await;
+        reply(&db, &format!("erase --yes --reason request {selection}"), 0).await;
+        let discard = reply(&db, &format!("discard --yes --reason r {selection}"), 0).await;
+        assert_eq!(discard["discarded"], 1);
+        let audit: String =
+            db.value("SELECT selection::text FROM outbox.audit WHERE action = 'discard'").await;
+        assert!(audit.contains("erased:"), "{audit}");
+    }
+}
+
+#[tokio::test]
 async fn a_large_group_with_sparse_ids_is_fully_erased_but_only_in_the_given_destination() {
     let db = Database::fresh().await;
     db.run(

@@ -16,7 +16,7 @@ WITH discarded AS (
           AND CASE WHEN m.dead_at IS NOT NULL THEN m.xmin::text = (SELECT jsonb_object($1::text[], $2::bigint[]::text[])) ->> m.id::text END
         FOR UPDATE OF m SKIP LOCKED
     ))
-    RETURNING id, enqueued_as, message_id
+    RETURNING id, enqueued_as, message_id, message_group, correlation_id
 ),
 counted AS (
     SELECT count(*) AS n_messages,
@@ -26,9 +26,16 @@ counted AS (
                + coalesce(range_agg(int8range(enqueued_as, enqueued_as, '[]')) FILTER (WHERE enqueued_as IS NOT NULL), '{}') AS changed_ids
     FROM discarded
 ),
+-- An erased message matches by its digest. The audit gets that digest, so that the erased name doesn't come back.
+digests AS (
+    SELECT coalesce(jsonb_object_agg(name.field, name.stored), '{}') AS filters
+    FROM discarded
+    CROSS JOIN LATERAL (VALUES ('message_group', message_group), ('correlation_id', correlation_id)) AS name (field, stored)
+    WHERE name.stored <> ($4::jsonb ->> name.field)
+),
 audited AS (
     INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
-    SELECT $3::text, 'discard', $4::jsonb, n_messages, $5::text, message_ids, changed_ids
+    SELECT $3::text, 'discard', $4 || (SELECT filters FROM digests), n_messages, $5::text, message_ids, changed_ids
     FROM counted
     WHERE n_messages > 0
 )
