@@ -140,3 +140,23 @@ test("dead letters that hold groups come first, and say what they hold", async (
   await ada.sees("Held behind dead letters: 5 of the waiting messages");
   await ada.inspects("destination-held");
 });
+
+test("the count of a redrive leaves out erased messages, and that of a re-route names them", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`INSERT INTO outbox.message (destination, message_type, payload, dead_at, dead_reason, last_error_code)
+    SELECT 'orders', 't', '{}', now(), 'refused', 'no_route' FROM generate_series(1, 3);
+    SELECT outbox.erase('{1}', 'dana', '{}', 'request')`);
+  const ada = await visit(t, await shop.operatorUi().link());
+  await ada.opens("#/search?status=dead");
+  await ada.ticks("All shown");
+  await ada.presses("Re-route dead messages");
+  await ada.sees("That includes 1 erased message");
+  await ada.presses("Cancel");
+
+  await ada.presses("Redrive dead messages");
+  await ada.sees("this matches 2 messages");
+  await ada.sees("It leaves out 1 erased message");
+  assert.doesNotMatch(await ada.page.getByRole("dialog").innerText(), /no longer dead/);
+  await ada.confirms("Redrive", "routed");
+  await ada.sees("Redrove 2 messages. Skipped 1 message");
+});

@@ -94,7 +94,7 @@ function Action({ verb, what, selected, isLarge, destination }) {
       command === "pause" && html`<${Settling} destination=${destination} />`,
     ];
     return {
-      text: describe(verb, what, outcome, preview?.matched),
+      text: describe(verb, what, outcome, (preview?.matched ?? 0) + (preview?.erased ?? 0)),
       details,
       redrive,
       sentTo: nRedriven ? (terms.to ? [terms.to] : found) : undefined,

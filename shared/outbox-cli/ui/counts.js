@@ -20,12 +20,16 @@ export function DryRun({ verb, selection, onCount }) {
 
   const attempted = tried || verb === "Send now" ? "" : "already attempted, ";
   const why = pending ? `${attempted}being sent, or no longer ${filters.status ?? "pending"}` : "no longer dead";
-  return dryRun(live, ({ matched = 0, scheduled, last_scheduled_at, skipped, expired, types, releases_held, selection: fixed }) => {
-    const nLeftOut = filters.ids ? filters.ids.length - matched : (skipped ?? 0);
+  return dryRun(live, ({ matched = 0, erased = 0, dead_letters = [], selection: fixed, ...preview }) => {
+    const { scheduled, last_scheduled_at, skipped, expired, types, releases_held } = preview;
+    const nLeftOut = filters.ids ? filters.ids.length - matched - erased : (skipped ?? 0);
+    const nStaying = gone === "moved" ? dead_letters.reduce((sum, it) => sum + (it.code === "erased" ? it.messages : 0), 0) : 0;
     const { row_ids, ...times } = fixed ?? {};
     return html`
       <p>Dry run: this matches <b>${counted(matched)}</b>.${nLeftOut > 0 && ` It leaves out ${counted(nLeftOut)}: ${why}.`}</p>
       ${expired ? html`<p>It leaves out ${counted(expired)} that expired.</p>` : null}
+      ${erased > 0 && html`<p>It leaves out ${counted(erased, "erased message")}, which can only be discarded.</p>`}
+      ${nStaying > 0 && html`<p>That includes ${counted(nStaying, "erased message")}, which can only be discarded.</p>`}
       ${gone === "moved" && matched > 0 && html`<p>At most that many move. ${pending && "One that waits behind another of its group may have to stay."}</p>`}
       ${scheduled && last_scheduled_at ? scheduledNote(scheduled, last_scheduled_at) : null}
       ${gone && !pending && matched > 0 && releaseNote(gone, releases_held)}

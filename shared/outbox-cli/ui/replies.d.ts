@@ -338,6 +338,7 @@ type Preview = {
   skipped?: number | null;
   already_there?: number;
   expired?: number;
+  erased?: number;
   counted?: string;
   selection?: MessageSelection;
 };

@@ -93,6 +93,27 @@ async fn a_discard_finds_an_erased_message_by_its_name_and_keeps_that_name_out_o
 }
 
 #[tokio::test]
+async fn the_dry_run_of_a_redrive_counts_erased_messages_apart() {
+    for filter in ["--all", "--group ada", "2 3", "--destination orders --to other"] {
+        let db = Database::fresh().await;
+        customers(&db).await;
+        reply(&db, "erase --yes --reason request --group ada", 1).await;
+        let only_erased = run(&db, &format!("redrive --dry-run {filter}")).await;
+        let text = &only_erased.output;
+        assert!(text.contains("leaves out 1 message: an erased"), "{text}");
+        assert!(only_erased.code == Some(1) && !text.contains("no dead message matches"), "{text}");
+
+        db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE id = 3")
+            .await;
+        let code = i32::from(filter == "2 3");
+        let count = reply(&db, &format!("redrive --dry-run {filter}"), code).await;
+        assert_eq!([&count["matched"], &count["erased"]], [1, 1], "{filter}");
+        let done = reply(&db, &format!("redrive --yes --reason r {filter}"), 1).await;
+        assert_eq!([&done["redriven"], &done["skipped"]], [1, 1], "{filter}");
+    }
+}
+
+#[tokio::test]
 async fn a_large_group_with_sparse_ids_is_fully_erased_but_only_in_the_given_destination() {
     let db = Database::fresh().await;
     db.run(

@@ -108,7 +108,8 @@ async fn execute(
     let bar = if !is_agreed || save.is_some() {
         let preview = count.await?;
         agreed = operation.as_counted(&preview);
-        let skipped = if summary.reports_claimed() { preview.skipped } else { Some(0) };
+        let skipped =
+            if summary.reports_claimed() { preview.skipped } else { Some(preview.erased) };
         // Without a match nobody is asked, so a message that arrives now must stay as it is.
         if preview.matched == 0 {
             return show_no_change(action, skipped, preview.expired, summary, output);

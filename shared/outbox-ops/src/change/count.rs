@@ -56,6 +56,9 @@ pub struct Preview {
     /// For a redrive: the matches that it leaves out, because they have expired.
     #[serde(default, skip_serializing_if = "is_default")]
     pub expired: u64,
+    /// For a redrive: the matches that it leaves out, because they were erased.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub erased: u64,
     /// Pass it on with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
@@ -121,6 +124,8 @@ impl Operation {
         let change = self.change(action);
         let already_there = Box::pin(count_already_there(store, &criteria, change)).await?;
         if change.takes() == Takes::Dead {
+            let criteria =
+                Criteria { is_erased: (action == Action::Redrive).then_some(false), ..criteria };
             let mut dead =
                 with_types_if_in_time(|types| count_dead(store, &criteria, types)).await?;
             if change == Change::Discard(Takes::Dead) || self.to.is_some() {
@@ -129,6 +134,7 @@ impl Operation {
             return Ok(Preview {
                 already_there,
                 expired: Box::pin(count_expired(store, &criteria)).await?,
+                erased: Box::pin(count_erased(store, &criteria)).await?,
                 counted: Some(cutoff),
                 selection: with_times,
                 ..dead
@@ -229,6 +235,15 @@ pub(super) async fn count_expired(store: &Store, criteria: &Criteria) -> Result<
     let mut expired = Criteria { except_code: None, ..criteria.clone() };
     expired.selection.code = Some(code.to_owned());
     Ok(count_dead(store, &expired, false).await?.matched.unsigned_abs())
+}
+
+/// For a redrive: counts the erased matches that it leaves out.
+async fn count_erased(store: &Store, criteria: &Criteria) -> Result<u64, Error> {
+    if criteria.is_erased.is_none() {
+        return Ok(0);
+    }
+    let erased = Criteria { is_erased: Some(true), ..criteria.clone() };
+    Ok(count_dead(store, &erased, false).await?.matched.unsigned_abs())
 }
 
 /// Counts the dead matches or the unfinished ones, whichever the change is for.

@@ -77,7 +77,7 @@ fn verbs() -> [Verb; 11] {
     let verb = |request, status, counts, changes| Verb { request, status, counts, changes };
     let replay = json!({"command": "replay", "ids": "new", "rate": 10_000});
     [
-        verb(json!({"command": "redrive"}), "dead", "true", "erased_at IS NULL"),
+        verb(json!({"command": "redrive"}), "dead", "erased_at IS NULL", "true"),
         verb(json!({"command": "discard"}), "dead", "true", "true"),
         verb(json!({"command": "discard", "pending": true}), "pending", "attempts = 0", "true"),
         verb(

@@ -24,6 +24,7 @@ pub(super) fn count_lines(change: Change, preview: &Preview) -> Vec<String> {
             format!("this leaves out {} at that destination", messages(preview.already_there))
         }),
         expired_note([preview]),
+        erased_note([preview]),
         release_note(change, [preview]),
     ];
     lines.into_iter().flatten().collect()
@@ -55,6 +56,14 @@ pub(super) fn expired_note<'a>(previews: impl IntoIterator<Item = &'a Preview>) 
     let n_expired: u64 = previews.into_iter().map(|preview| preview.expired).sum();
     (n_expired > 0)
         .then(|| format!("this leaves out {} that expired: {FOR_EXPIRED}", messages(n_expired)))
+}
+
+/// Names the erased messages that match, but are not in the count.
+pub(super) fn erased_note<'a>(previews: impl IntoIterator<Item = &'a Preview>) -> Option<String> {
+    let n_erased: u64 = previews.into_iter().map(|preview| preview.erased).sum();
+    (n_erased > 0).then(|| {
+        format!("this leaves out {}: an erased message can only be discarded", messages(n_erased))
+    })
 }
 
 /// Names the waiting messages that match, but are not in the count.

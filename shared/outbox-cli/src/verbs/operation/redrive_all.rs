@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use outbox_ops::{Action, Failure, Operation, Preview, Redriven, Request};
 use serde::Serialize;
 
-use super::count::{expired_note, release_note, scheduled_note, table_of_types};
+use super::count::{erased_note, expired_note, release_note, scheduled_note, table_of_types};
 use super::summary::{OperationSummary, UNUSED_DESTINATION};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
@@ -69,13 +69,16 @@ pub(super) async fn run(
             Some(line),
             scheduled_note(previews.results()),
             expired_note(previews.results()),
+            erased_note(previews.results()),
             release_note(operation.change(Action::Redrive), previews.results()),
         ];
         lines.into_iter().flatten().collect::<Vec<_>>().join("\n") + &note
     });
     // Without a match nobody is asked, so a message that dies now must not be redriven.
     if operation.dry_run || (plan.is_none() && !terms.yes) {
-        let problem = expired_note(previews.results()).unwrap_or_else(|| NO_MATCH.to_owned());
+        let problem = expired_note(previews.results())
+            .or_else(|| erased_note(previews.results()))
+            .unwrap_or_else(|| NO_MATCH.to_owned());
         return previews.expecting_any(|preview| preview.matched > 0, &problem).show(output, plan);
     }
     if !terms.yes && !ask(&format!("{}\nRedrive them?", previews.text(plan)))? {

@@ -237,7 +237,8 @@ impl<'a> OperationSummary<'a> {
 }
 
 fn n_found(preview: &Preview) -> u64 {
-    preview.matched.unsigned_abs() + preview.skipped.unwrap_or(0) + preview.already_there
+    let n_left_out = preview.skipped.unwrap_or(0) + preview.already_there + preview.erased;
+    preview.matched.unsigned_abs() + n_left_out
 }
 
 #[cfg(test)]
