@@ -23,6 +23,7 @@ mod list;
 mod manual;
 mod operate;
 mod overtaken;
+mod paused_redrive;
 mod print_sql;
 mod purge;
 mod read_only_login;

@@ -339,6 +339,7 @@ type Preview = {
   already_there?: number;
   expired?: number;
   erased?: number;
+  paused_destinations?: Array<string>;
   counted?: string;
   selection?: MessageSelection;
 };
@@ -380,6 +381,7 @@ type Redriven = {
   operation: string;
   already_there?: number;
   expired?: number;
+  paused_destinations?: Array<string>;
 };
 
 type RefusedTarget = {

@@ -2,6 +2,8 @@
 
 mod target;
 
+use std::collections::BTreeSet;
+
 use outbox_runtime::advice::Command;
 use outbox_store::Store;
 use outbox_store::statement::sql;
@@ -296,6 +298,20 @@ pub fn whose_pause(ActivePause { by, since, reason, .. }: &ActivePause) -> Strin
 /// A failed lookup must not stop a pause or a resume, so it only loses what the reply says of them.
 async fn pauses(store: &Store) -> Vec<ActivePause> {
     destination_states(&store.with_guards()).await.unwrap_or_default().pauses
+}
+
+/// Those of these destinations that are paused, also by the pause of all. Empty if the lookup fails.
+pub(crate) async fn paused_among(store: &Store, mut names: BTreeSet<String>) -> BTreeSet<String> {
+    if names.is_empty() {
+        return names;
+    }
+    let pauses = pauses(store).await;
+    names.retain(|name| {
+        pauses
+            .iter()
+            .any(|pause| pause.destination == *name || pause.destination == ALL_DESTINATIONS)
+    });
+    names
 }
 
 /// The pause stands even if this count fails.

@@ -5,10 +5,11 @@ mod redrive_all;
 mod save;
 mod summary;
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use count::{at_most, count_lines};
+use count::{at_most, count_lines, pause_note};
 use indicatif::{ProgressBar, ProgressStyle};
 use outbox_ops::{
     Action, Change, Cutoff, Discarded, Failure, Operation, Preview, Redriven, Request,
@@ -101,6 +102,7 @@ async fn execute(
     if operation.dry_run {
         // No flag takes the count's cutoff.
         let preview = Preview { counted: None, ..count.await? };
+        warn(pause_note(&preview.paused_destinations).as_deref());
         return summary.with_dry_run(&preview).show(&preview, output);
     }
 
@@ -141,6 +143,7 @@ async fn execute(
     match action {
         Action::Redrive => {
             let reply: Redriven = backend.send_as(request, who, &bar).await?;
+            warn(pause_note(&reply.paused_destinations).as_deref());
             summary.with_redrive(&reply).show(&reply, output)
         }
         Action::Discard => {
@@ -160,8 +163,15 @@ fn show_no_change(
     let (operation, progress) = (Uuid::new_v4(), None);
     match action {
         Action::Redrive => {
-            let reply =
-                Redriven { redriven: 0, skipped, expired, operation, already_there: 0, progress };
+            let reply = Redriven {
+                redriven: 0,
+                skipped,
+                expired,
+                operation,
+                already_there: 0,
+                paused_destinations: BTreeSet::new(),
+                progress,
+            };
             summary.with_redrive(&reply).show(&reply, output)
         }
         Action::Discard => {
@@ -207,6 +217,7 @@ fn confirm(
     let outlasts_retries = operation.tried && preview.counted.is_some_and(Cutoff::has_every_id);
     let mut lines = count_lines(change, preview);
     lines.extend(outlasts_retries.then(|| OUTLASTS_RETRIES.to_owned()));
+    lines.extend(pause_note(&preview.paused_destinations));
     lines.push(question);
     ask(&lines.join("\n"))
 }

@@ -16,6 +16,7 @@ use crate::dead::DeadCount;
 use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::moment::optional_time;
+use crate::pause::paused_among;
 use crate::selection::MessageSelection;
 use crate::selection::criteria::{Criteria, select};
 use crate::selection::cutoff::{Cutoff, read_cutoff};
@@ -59,6 +60,9 @@ pub struct Preview {
     /// For a redrive: the matches that it leaves out, because they were erased.
     #[serde(default, skip_serializing_if = "is_default")]
     pub erased: u64,
+    /// For a redrive: the destinations where the messages would wait for a pause to end.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub paused_destinations: BTreeSet<String>,
     /// Pass it on with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
@@ -111,6 +115,18 @@ impl Operation {
         store: &Store,
         action: Action,
     ) -> Result<Preview, VerbError> {
+        let mut preview = Box::pin(self.count_selected(store, action)).await?;
+        if action == Action::Redrive {
+            let dead = preview.dead_letters.iter().map(|count| &count.destination);
+            let found = dead.chain(preview.pending.iter().map(|count| &count.destination));
+            let names: BTreeSet<String> =
+                found.map(|name| self.to.as_ref().unwrap_or(name)).cloned().collect();
+            preview.paused_destinations = Box::pin(paused_among(store, names)).await;
+        }
+        Ok(preview)
+    }
+
+    async fn count_selected(&self, store: &Store, action: Action) -> Result<Preview, VerbError> {
         self.check(action)?;
         store.check_version().await?;
         self.selection.check_now(store).await?;

@@ -1,5 +1,7 @@
 //! How far a redrive or a discard has come. It travels as JSON from one step to the next.
 
+use std::collections::BTreeSet;
+
 use macro_rules_attribute::derive;
 use outbox_store::statement::FromRow;
 use serde::{Deserialize, Serialize};
@@ -28,6 +30,9 @@ pub struct Progress {
     /// Messages that could not be made due, because they were locked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) n_locked: Option<u64>,
+    /// The destinations in which a redrive has made messages wait.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) waiting_at: BTreeSet<String>,
     /// The last message of the last finished batch.
     pub(super) after: SortKey,
     /// Messages changed in the destination of `after`. Destinations are handled one after the
@@ -45,6 +50,7 @@ impl Default for Progress {
             began_us: 0,
             last_id: None,
             n_locked: None,
+            waiting_at: BTreeSet::new(),
             after: SortKey::default(),
             n_of_destination: 0,
         }

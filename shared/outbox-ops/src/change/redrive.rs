@@ -3,6 +3,8 @@
 //!
 //! The search for a batch locks nothing, so these statements check each row again under its lock.
 
+use std::collections::BTreeSet;
+
 use outbox_store::statement::{Row, sql};
 use outbox_store::{Error, Store, TimeLimits};
 use serde::{Deserialize, Serialize};
@@ -15,6 +17,7 @@ use crate::change::kind::{Change, Takes};
 use crate::change::progress::{BatchResult, IdBatch, Progress};
 use crate::failure::VerbError;
 use crate::json::is_default;
+use crate::pause::paused_among;
 
 /// What a redrive did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +36,9 @@ pub struct Redriven {
     /// Matches that stay dead, because they have expired. `skipped` doesn't include them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub expired: u64,
+    /// The destinations where these messages now wait for a pause to end.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub paused_destinations: BTreeSet<String>,
     /// Set if this was a step, and work is left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(skip))]
@@ -49,12 +55,20 @@ impl Operation {
         let mut batches = Batches::begin(self, Action::Redrive, store, actor, limits).await?;
         while let Some(batch) = batches.next().await? {
             let result = batches.in_time(redrive_batch(&batches, &batch)).await?;
+            if result.changed > 0 {
+                let destination = self.to.as_ref().unwrap_or(&batch.destination);
+                batches.progress.waiting_at.insert(destination.clone());
+            }
             batches.progress.record(batch, result);
         }
         let progress = batches.next_step();
         let n_there = batches.progress.n_already_there + batches.progress.n_there_before;
         // Unless both are counted, the reply must not say that nothing is left.
         let counts = batches.count_skipped().await.zip(batches.count_expired().await);
+        let waiting_at =
+            if progress.is_some() { BTreeSet::new() } else { batches.progress.waiting_at.clone() };
+        let paused = Box::pin(async { Ok(paused_among(store, waiting_at).await) });
+        let paused_destinations = batches.in_time(paused).await.unwrap_or_default();
         Ok(Redriven {
             redriven: batches.progress.n_messages,
             skipped: counts.map(|(n_skipped, _)| n_skipped),
@@ -62,6 +76,7 @@ impl Operation {
             operation: batches.progress.operation,
             // The last step reports the total.
             already_there: if progress.is_some() { 0 } else { n_there },
+            paused_destinations,
             progress,
         })
     }

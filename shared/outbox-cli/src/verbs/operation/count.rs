@@ -1,11 +1,12 @@
 //! How a count reads: in a dry run, and above the question before a change.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use outbox_ops::{Change, Preview, Takes, TypeCounts, age_in_words, name_in_words};
+use outbox_runtime::advice::Command;
 
-use crate::output::{messages, table};
+use crate::output::{messages, plain, table};
 use crate::verbs::status::screen::dead_by_code;
 
 pub(super) const FOR_EXPIRED: &str = "discard with --code expired, or redrive with it to send late";
@@ -64,6 +65,17 @@ pub(super) fn erased_note<'a>(previews: impl IntoIterator<Item = &'a Preview>) -
     (n_erased > 0).then(|| {
         format!("this leaves out {}: an erased message can only be discarded", messages(n_erased))
     })
+}
+
+/// Names the paused destinations of a redrive.
+pub(super) fn pause_note(paused: &BTreeSet<String>) -> Option<String> {
+    let first = plain(&name_in_words(paused.first()?));
+    let which = match paused.len() - 1 {
+        0 => format!("destination {first} is"),
+        n_more => format!("destination {first} and {n_more} more are"),
+    };
+    let status = Command::new("status");
+    Some(format!("{which} paused, so messages wait there until the pause ends: see {status}"))
 }
 
 /// Names the waiting messages that match, but are not in the count.

@@ -18,8 +18,11 @@ use crate::exit::Exit;
 use crate::output::{Output, messages, plain, table};
 use crate::prompt::ask;
 use crate::signals::catch_interruption;
+use crate::wake::warn;
 
 const NO_MATCH: &str = "no message matches in any source";
+
+const PAUSED: &str = "messages wait for a pause to end";
 
 /// What the redrive did in one source.
 #[derive(Serialize)]
@@ -74,6 +77,7 @@ pub(super) async fn run(
         ];
         lines.into_iter().flatten().collect::<Vec<_>>().join("\n") + &note
     });
+    warn(previews.line_where(PAUSED, |preview| !preview.paused_destinations.is_empty()).as_deref());
     // Without a match nobody is asked, so a message that dies now must not be redriven.
     if operation.dry_run || (plan.is_none() && !terms.yes) {
         let problem = expired_note(previews.results())
