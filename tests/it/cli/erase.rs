@@ -114,6 +114,19 @@ async fn the_dry_run_of_a_redrive_counts_erased_messages_apart() {
 }
 
 #[tokio::test]
+async fn a_list_by_either_name_mentions_an_erasure_by_both() {
+    let db = Database::fresh().await;
+    customers(&db).await;
+    run(&db, "erase --yes --reason request --group ada --correlation-id of-ada").await;
+    for (filter, named) in [("--group ada", "group"), ("--correlation-id of-ada", "correlation id")]
+    {
+        let page = reply(&db, &format!("list {filter}"), 0).await;
+        let clue = page["clues"][0]["text"].as_str().unwrap_or_default();
+        assert!(clue.ends_with(&format!("named this {named}: request")), "{page}");
+    }
+}
+
+#[tokio::test]
 async fn a_large_group_with_sparse_ids_is_fully_erased_but_only_in_the_given_destination() {
     let db = Database::fresh().await;
     db.run(
