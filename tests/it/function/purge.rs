@@ -115,16 +115,20 @@ async fn backlog_on_slow_storage(db: &Database, n: i64, kind: &str, seconds: &st
     .await;
 }
 
-/// Counts the sessions that wait for a lock.
-async fn lock_waits(db: &Database) -> i64 {
+/// The statements that wait for a lock of a slow delete. Other locks last only a moment, as when a
+/// file grows, or both programs record the outbox's identity at their start.
+async fn blocked_by_delete(db: &Database) -> Vec<String> {
     db.value(
-        "SELECT count(*) FROM pg_stat_activity
-         WHERE datname = current_database() AND cardinality(pg_blocking_pids(pid)) > 0",
+        "SELECT ARRAY(
+             SELECT waiter.query
+             FROM pg_stat_activity AS waiter
+             JOIN pg_stat_activity AS holder ON holder.pid = ANY (pg_blocking_pids(waiter.pid))
+             WHERE waiter.datname = current_database() AND holder.wait_event = 'PgSleep')",
     )
     .await
 }
 
-/// Enqueues messages one by one during the purge, and asserts that no session waits for a lock.
+/// Enqueues messages one by one during the purge, and asserts that no session waits for its deletes.
 /// Returns the purge's report and the number of messages published.
 async fn published_meanwhile(
     db: &Database,
@@ -137,7 +141,7 @@ async fn published_meanwhile(
         let n_accepted = endpoint.accepted().len();
         db.pending(1).await;
         let published = eventually("a message to be published during the purge", async || {
-            assert_eq!(lock_waits(db).await, 0);
+            assert_eq!(blocked_by_delete(db).await, [""; 0]);
             (endpoint.accepted().len() > n_accepted).then_some(())
         });
         tokio::pin!(published);
