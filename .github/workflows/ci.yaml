@@ -41,7 +41,9 @@ jobs:
           - make check-deny
           - make check-infra ONLY=template
           - make check-infra ONLY=deploy
-          - make check-clients
+          - make check-clients ONLY=python
+          - make check-clients ONLY=typescript
+          - make check-clients ONLY=workers
           - make check-examples ONLY=consumer
           - make check-examples ONLY=service
           - make check-examples ONLY=manual
