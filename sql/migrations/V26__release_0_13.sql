@@ -555,37 +555,49 @@ RETURN CASE WHEN outbox.check_schema() IS NULL
 COMMENT ON FUNCTION outbox.note_failure IS 'Records a failed delivery. Call it after the rollback, in a transaction of its own. Without an error_type, it records that a delivery begins, so that a crash shows too. With is_ignored, it removes the record. transport_id is the id from SQS: a record under it ends once the message has another inbox_id. True means that the message is finished or given up, so acknowledge it.';
 
 -- A running handler holds its message's inbox row, and wins if it commits. Waiting for it here would keep the rows before it locked.
--- So each message gets only a moment, and the caller tries the busy ones again.
+-- So a try gets only a moment. If one message is busy, each gets a try of its own, and the caller tries the busy ones again.
 CREATE OR REPLACE FUNCTION outbox.give_up(
     consumer text, inbox_ids uuid[], actor text, selection jsonb, reason text, OUT n_given_up bigint, OUT n_busy bigint
 ) RETURNS record
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '20ms' SET enable_seqscan = off SET jit = off
 AS $function$
 DECLARE
-    wanted   uuid;
-    given_up jsonb := '{}';
+    n_done    integer := 0;
+    n_at_once integer := cardinality(inbox_ids);
+    given_up  jsonb := '{}';
 BEGIN
     n_given_up := 0;
     n_busy := 0;
-    FOREACH wanted IN ARRAY inbox_ids LOOP
+    WHILE n_done < cardinality(inbox_ids) LOOP
         BEGIN
-            WITH taken AS (
+            -- The OFFSET and the CASE keep the planner from reading all of the consumer's failures.
+            WITH wanted AS (
+                SELECT failure.*
+                FROM unnest(inbox_ids[n_done + 1 : n_done + n_at_once]) AS given (id)
+                CROSS JOIN LATERAL (
+                    SELECT f.inbox_id, f.message_id FROM outbox.failing AS f WHERE f.consumer = give_up.consumer AND f.inbox_id = given.id OFFSET 0
+                ) AS failure
+            ), taken AS (
                 INSERT INTO outbox.inbox AS i (consumer, message_id, expires_at)
-                SELECT f.consumer, f.inbox_id, now() + interval '70 days'
-                FROM outbox.failing AS f
-                WHERE f.consumer = give_up.consumer AND f.inbox_id = wanted
+                SELECT give_up.consumer, inbox_id, now() + interval '70 days' FROM wanted
                 ON CONFLICT DO NOTHING
                 RETURNING i.message_id
             ), marked AS (
                 UPDATE outbox.inbox_failure AS f SET given_up_at = now()
-                WHERE f.consumer = give_up.consumer AND f.inbox_id = (SELECT message_id FROM taken)
+                WHERE f.message_id = ANY (ARRAY(SELECT message_id FROM wanted))
+                  AND CASE WHEN f.consumer = give_up.consumer THEN f.inbox_id IN (SELECT message_id FROM taken) END
                 RETURNING f.inbox_id, f.message_id
             )
             SELECT given_up || coalesce(jsonb_object_agg(inbox_id, message_id), '{}'), n_given_up + count(*) INTO given_up, n_given_up
             FROM marked;
         EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+            IF n_at_once > 1 THEN
+                n_at_once := 1;
+                CONTINUE;
+            END IF;
             n_busy := n_busy + 1;
         END;
+        n_done := n_done + n_at_once;
     END LOOP;
 
     IF n_given_up > 0 THEN

@@ -49,6 +49,21 @@ async fn it_ends_the_matching_failures_of_one_consumer_with_an_audit_row() {
 }
 
 #[tokio::test]
+async fn another_sources_message_with_the_same_id_keeps_failing() {
+    let db = Database::fresh().await;
+    db.run(
+        "SELECT outbox.note_failure('billing', md5(source || n)::uuid, md5(n::text)::uuid, source, NULL, 'E', 1, false)
+         FROM unnest('{acme, globex}'::text[]) AS source, generate_series(1, 3) AS n",
+    )
+    .await;
+
+    assert_eq!(run(&db, json!({"code": "E", "sent_by": "acme"})).await.given_up, 3);
+
+    let failing = "SELECT array_agg(source) FROM outbox.failing";
+    assert_eq!(db.value::<Vec<String>>(failing).await, ["globex"; 3]);
+}
+
+#[tokio::test]
 async fn a_duplicate_that_fails_at_the_same_moment_does_not_undo_it() {
     let db = Database::fresh().await;
     keep_failing(&db, &[("billing", "a", "KeyError")]).await;
