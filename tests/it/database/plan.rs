@@ -190,7 +190,10 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("purge_archived", vec![format!("1000, {ids}, ARRAY['7', '8'], '{{[3,7)}}'")]),
         ("next_dead", vec![format!("NULL, {FILTERS}, 'orders', 7, 100")]),
         ("dead_among", vec![format!("{ids}, {FILTERS}")]),
-        ("dead_summary", vec![format!("NULL, {FILTERS}, true"), format!("{ids}, NULL, false")]),
+        (
+            "dead_summary",
+            vec![format!("NULL, {FILTERS}, true, true"), format!("{ids}, NULL, false, false")],
+        ),
         (
             "next_pending",
             vec![

@@ -140,17 +140,16 @@ impl Operation {
         let change = self.change(action);
         let already_there = Box::pin(count_already_there(store, &criteria, change)).await?;
         if change.takes() == Takes::Dead {
-            let criteria =
-                Criteria { is_erased: (action == Action::Redrive).then_some(false), ..criteria };
+            let skips_erased = action == Action::Redrive;
             let mut dead =
-                with_types_if_in_time(|types| count_dead(store, &criteria, types)).await?;
+                with_types_if_in_time(|types| count_dead(store, &criteria, skips_erased, types))
+                    .await?;
             if change == Change::Discard(Takes::Dead) || self.to.is_some() {
                 dead.releases_held = count_released(store, &criteria, self.to.as_deref()).await;
             }
             return Ok(Preview {
                 already_there,
                 expired: Box::pin(count_expired(store, &criteria)).await?,
-                erased: Box::pin(count_erased(store, &criteria)).await?,
                 counted: Some(cutoff),
                 selection: with_times,
                 ..dead
@@ -180,15 +179,18 @@ impl Operation {
 async fn count_dead(
     store: &Store,
     criteria: &Criteria,
+    skips_erased: bool,
     with_types: bool,
 ) -> Result<Preview, Error> {
     let rows: Vec<Row> =
-        select(store, criteria, sql!("count/dead_summary.sql", with_types)).await?;
-    let mut counts: Vec<_> = rows.iter().map(DeadCount::from_row).collect();
+        select(store, criteria, sql!("count/dead_summary.sql", with_types, skips_erased)).await?;
+    let taken = rows.iter().filter(|row| row.get::<_, i64>("n_messages") > 0);
+    let mut counts: Vec<_> = taken.map(DeadCount::from_row).collect();
     counts.sort_unstable_by(|a, b| (&a.destination, &a.code).cmp(&(&b.destination, &b.code)));
     Ok(Preview {
         matched: sum(&rows, "n_messages"),
         dead_letters: counts,
+        erased: sum(&rows, "n_left_out").unsigned_abs(),
         types: with_types.then(|| types(&rows)),
         ..Preview::default()
     })
@@ -250,16 +252,7 @@ pub(super) async fn count_expired(store: &Store, criteria: &Criteria) -> Result<
     let Some(code) = criteria.except_code else { return Ok(0) };
     let mut expired = Criteria { except_code: None, ..criteria.clone() };
     expired.selection.code = Some(code.to_owned());
-    Ok(count_dead(store, &expired, false).await?.matched.unsigned_abs())
-}
-
-/// For a redrive: counts the erased matches that it leaves out.
-async fn count_erased(store: &Store, criteria: &Criteria) -> Result<u64, Error> {
-    if criteria.is_erased.is_none() {
-        return Ok(0);
-    }
-    let erased = Criteria { is_erased: Some(true), ..criteria.clone() };
-    Ok(count_dead(store, &erased, false).await?.matched.unsigned_abs())
+    Ok(count_dead(store, &expired, false, false).await?.matched.unsigned_abs())
 }
 
 /// Counts the dead matches or the unfinished ones, whichever the change is for.
@@ -269,7 +262,7 @@ pub(super) async fn count_matches(
     change: Change,
 ) -> Result<u64, Error> {
     if change.takes() == Takes::Dead {
-        return Ok(count_dead(store, criteria, false).await?.matched.unsigned_abs());
+        return Ok(count_dead(store, criteria, false, false).await?.matched.unsigned_abs());
     }
     count_unfinished(store, criteria).await
 }

@@ -34,8 +34,6 @@ pub(crate) struct Criteria {
     pub(crate) with_claimed: bool,
     /// Whether a group or a correlation id also matches the erased messages that had it.
     pub(crate) with_erased: bool,
-    /// Takes only the erased messages, or only the others. A redrive counts them apart.
-    pub(crate) is_erased: Option<bool>,
     /// A move leaves out the messages that have its destination already.
     pub(crate) except_destination: Option<String>,
     /// A redrive leaves out expired messages, unless they are named.
@@ -93,9 +91,6 @@ impl Criteria {
         }
         if self.with_erased {
             filters["with_erased"] = json!(true);
-        }
-        if let Some(is_erased) = self.is_erased {
-            filters["is_erased"] = json!(is_erased);
         }
         if let Some(name) = &self.except_destination {
             filters["except_destination"] = json!(name);
@@ -183,8 +178,7 @@ pub(crate) async fn select<T: FromRows>(
 ) -> Result<T, Error> {
     let filters = Box::pin(criteria.clone().with_fixed_times(store)).await?.filters();
     // These sections need privileges that other queries do without.
-    let optional =
-        [("payload", "payload_text"), ("unchanged", "next_xid"), ("erased", "is_erased")];
+    let optional = [("payload", "payload_text"), ("unchanged", "next_xid")];
     let mut text = with_included(file, shared_file);
     for (name, _) in optional.iter().filter(|(_, filter)| filters[*filter].is_null()) {
         while let Some(section) = Section::find(&text, name) {

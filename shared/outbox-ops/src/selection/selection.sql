@@ -46,10 +46,6 @@ AND ($2 ->> 'last_id' IS NULL OR m.id + 0 <= ($2 ->> 'last_id')::bigint
 -- begin unchanged
 AND ($2 ->> 'next_xid' IS NULL OR m.dead_at IS NOT NULL OR age(m.xmin) NOT BETWEEN 0 AND age(($2 ->> 'next_xid')::xid8::xid))
 -- end unchanged
--- Only a redrive's count has these lines.
--- begin erased
-AND ($2 ->> 'is_erased' IS NULL OR (m.erased_at IS NOT NULL) = ($2 ->> 'is_erased')::boolean)
--- end erased
 -- Only a search by payload has these lines, so that no other needs the privilege to read payloads.
 -- begin payload
 AND ($2 ->> 'payload_text' IS NULL OR CASE

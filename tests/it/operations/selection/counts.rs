@@ -120,6 +120,24 @@ async fn a_discard_counts_the_held_messages_that_can_go_out_afterwards() {
 }
 
 #[tokio::test]
+async fn an_erased_message_is_not_in_the_count_of_a_move_and_keeps_holding_its_group() {
+    let db = Database::fresh().await;
+    db.insert(5, "'orders'", "'g'").await;
+    db.run(
+        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true WHERE id IN (1, 3);
+         SELECT outbox.erase('{3}', 'dana', '{}', 'request')",
+    )
+    .await;
+    let moved = count(&db, json!({"command": "redrive", "all": true, "to": "aside"})).await;
+    assert_eq!([&moved["matched"], &moved["erased"], &moved["releases_held"]], [1, 1, 1]);
+    assert_eq!(moved["dead_letters"].as_array().unwrap().len(), 1, "{moved}");
+
+    let deleted = count(&db, json!({"command": "discard", "all": true})).await;
+    assert_eq!([&deleted["matched"], &deleted["releases_held"]], [2, 3]);
+    assert_eq!(deleted.get("erased"), None);
+}
+
+#[tokio::test]
 async fn a_discard_can_be_counted_even_if_its_held_messages_cannot() {
     let db = Database::fresh().await;
     db.insert(2, "'orders'", "'g'").await;

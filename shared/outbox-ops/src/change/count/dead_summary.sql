@@ -2,14 +2,17 @@
 -- Count the dead messages of a selection, per destination and code.
 --   $1 bigint[] ids, and $2 jsonb filters: see selection.sql
 --   $3 boolean  whether to count the types too
--- Returns destination, code (NULL if they have none), n_messages and oldest_dead_seconds, in no order. The column types is about the
--- whole selection, and is the same in every row. Without $3 it is NULL.
+--   $4 boolean  whether to leave erased messages out, as a redrive does
+-- Returns destination, code (NULL if they have none), n_messages, oldest_dead_seconds and n_left_out (the matches that $4 leaves out),
+-- in no order. The column types is about the n_messages of all rows, and is the same in every row. Without $3 it is NULL.
 -- Uses message_dead_idx, or message_pkey for ids.
 WITH counted AS MATERIALIZED (
     -- The concatenation hides the index's order from the planner, which might otherwise sort each destination's messages.
     SELECT m.destination || '' AS destination, m.last_error_code AS code, CASE WHEN $3::boolean THEN m.message_type END AS message_type,
-           count(*) AS n_messages, min(m.dead_at) AS first_dead_at
+           count(*) FILTER (WHERE is_taken) AS n_messages, min(m.dead_at) FILTER (WHERE is_taken) AS first_dead_at,
+           count(*) FILTER (WHERE NOT is_taken) AS n_left_out
     FROM outbox.message AS m
+    CROSS JOIN LATERAL (SELECT NOT $4::boolean OR m.erased_at IS NULL) AS judged (is_taken)
     WHERE m.dead_at IS NOT NULL
       -- include selection of ../../selection/selection.sql
     GROUP BY 1, 2, 3
@@ -19,6 +22,7 @@ SELECT destination,
        code,
        sum(n_messages)::bigint AS n_messages,
        extract(epoch FROM now() - min(first_dead_at))::double precision AS oldest_dead_seconds,
+       sum(n_left_out)::bigint AS n_left_out,
        CASE WHEN $3 THEN (SELECT types FROM type_counts) END AS types
 FROM counted
 GROUP BY destination, code

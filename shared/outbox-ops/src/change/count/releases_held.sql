@@ -3,11 +3,12 @@
 --   $1 bigint[] ids, and $2 jsonb filters: see selection.sql
 --   $3 text     for a move: its destination, whose own dead messages stay ahead of their groups; NULL for a discard
 -- Returns n_messages. Several dead messages can hold one group. The group then goes on only up to the first of them that stays.
+-- An erased message can't be moved, so it is among those that stay.
 -- Uses message_held_idx and message_group_idx, or message_pkey for ids.
 WITH selected AS MATERIALIZED (
     SELECT m.destination, m.message_group, min(m.id) AS first_id
     FROM outbox.message AS m
-    WHERE m.holds_group AND m.destination IS DISTINCT FROM $3::text
+    WHERE m.holds_group AND m.destination IS DISTINCT FROM $3::text AND ($3 IS NULL OR m.erased_at IS NULL)
       -- include selection of ../../selection/selection.sql
     GROUP BY m.destination, m.message_group
 ),
@@ -20,7 +21,7 @@ freed AS MATERIALIZED (
         FROM outbox.message AS m
         WHERE m.holds_group AND m.destination = selected.destination AND m.message_group = selected.message_group
           AND (
-              true
+              ($3 IS NULL OR m.erased_at IS NULL)
               -- include selection of ../../selection/selection.sql
           ) IS NOT TRUE
     ) AS staying
