@@ -46,7 +46,7 @@ pub(super) fn judge(login: &str, role: Login, lacking: &[Lacking], schema: &str)
         cure_for_member(login, group, lacking)
     } else {
         let grants = both_grants(group, schema, &name_in_sql(login));
-        format!("Run `{grants}`, or run doctor with the {work}'s login")
+        format!("Run doctor with the {work}'s login. If this is that login, run `{grants}`")
     };
     let rights = rights.join(", ");
     Finding::problem("role", format!("{login} lacks {rights}, which the {work} needs. {cure}"))

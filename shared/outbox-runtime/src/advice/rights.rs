@@ -31,8 +31,9 @@ pub fn how_to_get_role(role: &str, schema: &str) -> String {
         _ => "",
     };
     format!(
-        "this login needs the role {role}, and the outbox must admit it. Have the owner run `{}`. \
-         If it has both, a restore may have dropped the role's grants: run {}{or_less}",
+        "this login needs the role {role}, and the outbox must admit it. Use such a login, \
+         or have the owner run `{}`. If this one has both, a restore may have dropped the role's \
+         grants: run {}{or_less}",
         both_grants(role, &name_in_sql(schema), "your_login"),
         migrate_as_owner()
     )
