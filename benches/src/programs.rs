@@ -59,7 +59,7 @@ impl Programs {
 
     /// Runs a command of `outbox` to its end.
     pub(crate) async fn outbox(&self, args: &[&str]) -> anyhow::Result<Output> {
-        Ok(self.command("outbox")?.args(args).output().await?)
+        Ok(self.command("outbox")?.args(args).stdin(Stdio::null()).output().await?)
     }
 
     /// The same for a command that must succeed.

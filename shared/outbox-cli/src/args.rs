@@ -140,8 +140,9 @@ pub(crate) enum Verb {
     /// OUTBOX_RETENTION_HOURS or OUTBOX_ARCHIVE. If no deployed purge has run yet, you must set
     /// the retention, and it deletes without an archive unless you set that too.
     ///
-    /// On a terminal, it counts the messages and asks for confirmation unless you pass --yes.
-    /// Without a terminal, as in a scheduled job, it deletes at once.
+    /// If standard input is a terminal, it counts the messages and asks for confirmation unless you
+    /// pass --yes. It can't ask if standard error is redirected, so it then needs --yes. If
+    /// standard input is not a terminal, as in a scheduled job, it deletes at once.
     Purge(PurgeArgs),
     /// Show the backlog, the last runs and any problems
     ///

@@ -4,6 +4,7 @@ mod preview;
 mod used;
 
 use std::cell::Cell;
+use std::io::{self, IsTerminal};
 use std::time::Instant;
 
 use outbox_ops::Failure;
@@ -33,9 +34,14 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
     if args.dry_run {
         return Box::pin(Preview::count(context)).await?.show(output);
     }
-    // Schedules run this command, so it needs no --yes without a terminal.
-    if args.yes || !can_ask() {
+    // Schedules run this command, so it needs no --yes if standard input is not a terminal.
+    if args.yes || !io::stdin().is_terminal() {
         return Box::pin(purge(&context, None, output)).await;
+    }
+    if !can_ask() {
+        return Err(Failure::usage(
+            "standard error is not a terminal: pass --yes to confirm the purge",
+        ));
     }
 
     let preview = Box::pin(Preview::count(context.clone())).await?;

@@ -76,6 +76,29 @@ async fn a_purge_does_not_ask_in_a_dry_run_with_yes_or_without_a_terminal() {
 }
 
 #[tokio::test]
+async fn a_purge_needs_a_yes_exactly_if_its_standard_input_is_a_terminal() {
+    let db = Database::fresh().await;
+    let outbox = purge(&db, &[], &[WEEK]).await;
+    let outbox = outbox.as_std();
+    for (rest, code, text, kept) in [
+        ("2>&1 | cat", 2, "pass --yes", "100 30 2"),
+        ("2>/dev/null", 2, "", "100 30 2"),
+        ("--yes 2>&1 | cat", 0, "purged 2 messages", "2"),
+        ("</dev/null", 0, "purged 2 messages", "2"),
+    ] {
+        db.run("DELETE FROM outbox.message").await;
+        fill(&db, "outbox").await;
+        let mut shell = Command::new("bash");
+        shell.args(["-o", "pipefail", "-c", &format!("\"$0\" purge {rest}")]);
+        shell.arg(outbox.get_program());
+        shell.envs(outbox.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let output = expect_exit(answering(&shell, "n", "true"), code).await.output;
+        assert!(output.contains(text), "{rest}: {output}");
+        assert_eq!(left(&db, "outbox").await, kept, "{rest}");
+    }
+}
+
+#[tokio::test]
 async fn a_confirmed_purge_keeps_a_message_whose_retention_ends_after_the_count() {
     let db = Database::fresh().await;
     fill(&db, "outbox").await;
