@@ -17,7 +17,7 @@ pub(crate) fn ask(question: &str) -> Result<bool, Failure> {
     let mut answer = String::new();
     write!(io::stderr(), "{question} [y/N] ").map_err(cannot_ask)?;
     io::stdin().read_line(&mut answer).map_err(cannot_ask)?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// A spinner with a message, for work whose size is unknown. It shows on a terminal only, and

@@ -45,7 +45,7 @@ async fn a_terminal_shows_what_would_be_purged_and_only_a_yes_deletes_it() {
     for (answer, code, result, kept) in [
         ("n", 1, "nothing was purged", "100 30 2"),
         ("", 1, "nothing was purged", "100 30 2"),
-        ("y", 0, "purged 2 messages", "2"),
+        ("Yes", 0, "purged 2 messages", "2"),
     ] {
         let output = expect_exit(answering(&command, answer, "true"), code).await.output;
         let (shown, after) = output.split_once(QUESTION).unwrap_or_else(|| panic!("{output}"));
