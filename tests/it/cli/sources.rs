@@ -179,7 +179,7 @@ async fn a_replay_and_an_erasure_touch_only_their_sources_folder_of_the_archive(
     for (args, expected) in [("purge --dry-run", "would purge 2 "), ("purge", "purged 2 ")] {
         let mut purge = operator(&db, args);
         purge.env("OUTBOX_ARCHIVE", &archive).env("OUTBOX_RETENTION_HOURS", "168");
-        assert!(expect_exit(purge, 0).await.stdout.starts_with(expected));
+        assert!(expect_exit(purge, 0).await.stdout.contains(expected));
     }
     let replay = |at: &str| {
         operator(&db, &format!("--source acme replay --dry-run --correlation-id c --archive {at}"))

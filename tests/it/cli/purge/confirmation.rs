@@ -138,7 +138,8 @@ async fn one_question_covers_all_sources_except_those_added_after_the_count() {
     let mut command = purge(&db, &[], &[WEEK, ("OUTBOX_SOURCES", QUERY)]).await;
     command.env("OUTBOX_DATABASE_URL", db.url());
     let output = expect_exit(answering(&command, "n", "true"), 1).await.output;
-    assert!(output.contains("would purge 6 messages"), "{output}");
+    let words = output.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("globex 4 168 h no acme 2 168 h no would purge 6 messages"), "{output}");
     assert_eq!(left(&db, "acme").await, "100 30 2");
 
     let ended = confirm_after(&command, async || {
@@ -151,5 +152,23 @@ async fn one_question_covers_all_sources_except_those_added_after_the_count() {
     assert!(ended.output.contains("initech"), "{}", ended.output);
     for (tenant, kept) in [("acme", "2"), ("globex", "2 2"), ("initech", "100 30 2")] {
         assert_eq!(left(&db, tenant).await, kept);
+    }
+}
+
+#[tokio::test]
+async fn a_yes_does_not_cover_a_source_that_leads_to_another_outbox_after_the_count() {
+    for args in [&[][..], &["--source", "acme"]] {
+        let db = tenants(&["acme", "spare"]).await;
+        db.run("DELETE FROM public.tenant WHERE name = 'spare'").await;
+        fill(&db, "spare").await;
+        let mut command = purge(&db, args, &[WEEK, ("OUTBOX_SOURCES", QUERY)]).await;
+        command.env("OUTBOX_DATABASE_URL", db.url());
+        let ended = confirm_after(&command, async || {
+            db.run("UPDATE public.tenant SET schema = 'spare'").await;
+        })
+        .await;
+        assert!(ended.output.contains("database or schema"), "{}", ended.output);
+        assert_eq!(ended.code, Some(1), "{}", ended.output);
+        assert_eq!(left(&db, "spare").await, "100 30 2");
     }
 }
