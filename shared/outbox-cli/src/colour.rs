@@ -10,6 +10,9 @@ pub(crate) const YELLOW: Style = AnsiColor::Yellow.on_default();
 pub(crate) const RED: Style = AnsiColor::Red.on_default();
 pub(crate) const DIM: Style = Style::new().dimmed();
 
+/// What follows the escape character in these styles, in bold, and in the reset.
+const CODES: [&str; 6] = ["[0m", "[1m", "[2m", "[31m", "[32m", "[33m"];
+
 /// Whether text is coloured.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Colour {
@@ -30,6 +33,11 @@ impl Colour {
             Self::On => format!("{style}{text}{style:#}"),
             Self::Off => text.to_owned(),
         }
+    }
+
+    /// Whether [`Self::paint`] may have written the escape character before this text.
+    pub(crate) fn starts_style(self, after_escape: &str) -> bool {
+        matches!(self, Self::On) && CODES.iter().any(|&code| after_escape.starts_with(code))
     }
 
     /// Paints the text in the colour of a message's status, or of an event of `outbox tail`.

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 
 use outbox_ops::{Failure, FailureKind};
 
+use crate::output::plain_lines;
+
 /// The exit codes, which scripts rely on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
@@ -36,7 +38,7 @@ impl From<FailureKind> for Exit {
 
 /// Prints the failure to standard error. If that is closed, there is nobody to tell.
 pub(crate) fn report(failure: &Failure) {
-    _ = writeln!(io::stderr(), "outbox: {}", failure.message);
+    _ = writeln!(io::stderr(), "outbox: {}", plain_lines(&failure.message));
 }
 
 #[cfg(test)]

@@ -29,6 +29,8 @@
 //! - `discard --save` deletes a row only after its file is synced, and only if nothing has written
 //!   to the row since it was read.
 //! - A yes to a purge covers only the outboxes, the retention and the archive that were shown.
+//! - A user's text never controls the terminal. Write through `Output`, `warn` or `ask`, which escape
+//!   it.
 //! - A verb's help lists no option that the verb always refuses.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]

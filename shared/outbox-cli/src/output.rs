@@ -11,6 +11,7 @@ use textwrap::Options;
 use textwrap::WordSplitter::NoHyphenation;
 
 use crate::args::Form;
+use crate::colour::Colour;
 use crate::wake::warn;
 
 pub(crate) use outbox_ops::messages_in_words as messages;
@@ -20,14 +21,15 @@ pub(crate) use outbox_ops::messages_in_words as messages;
 pub(crate) struct Output(pub(crate) Form);
 
 impl Output {
-    /// Shows one answer: as this text for people, or as JSON.
+    /// Shows one answer: as this text for people, or as JSON. Control characters in the text are
+    /// escaped, except line ends and our own colours.
     pub(crate) fn show(
         self,
         answer: &impl Serialize,
         text: impl FnOnce() -> String,
     ) -> Result<(), Failure> {
         let shown = match self.0 {
-            Form::Table => Ok(text()),
+            Form::Table => Ok(plain_with_colours(&text(), Colour::for_stdout())),
             Form::Json => serde_json::to_string_pretty(answer),
             Form::Ndjson => serde_json::to_string(answer),
         };
@@ -44,6 +46,18 @@ impl Output {
         match self.0 {
             Form::Ndjson => items.iter().try_for_each(|item| self.show(item, String::new)),
             Form::Table | Form::Json => self.show(answer, text),
+        }
+    }
+
+    /// Like [`Self::show_list`], for a file's text, which must stay exactly as it is.
+    pub(crate) fn show_verbatim<T: Serialize>(
+        self,
+        items: &[T],
+        text: &str,
+    ) -> Result<(), Failure> {
+        match self.0 {
+            Form::Table => print(text),
+            Form::Json | Form::Ndjson => self.show_list(&items, items, String::new),
         }
     }
 
@@ -73,6 +87,23 @@ pub(crate) fn plain(text: &str) -> String {
         if is_plain { c.to_string() } else { c.escape_default().to_string() }
     };
     text.chars().map(plain).collect()
+}
+
+/// Like [`plain`], but keeps the line ends. Answers, errors and questions all pass through it, so
+/// a user's text needs [`plain`] only to stay on its line.
+pub(crate) fn plain_lines(text: &str) -> String {
+    text.split('\n').map(plain).collect::<Vec<_>>().join("\n")
+}
+
+/// Like [`plain_lines`], but also keeps the styles that `colour` paints.
+fn plain_with_colours(text: &str, colour: Colour) -> String {
+    let mut parts = text.split('\u{1b}');
+    let mut shown = plain_lines(parts.next().unwrap_or_default());
+    for part in parts {
+        shown.push_str(if colour.starts_style(part) { "\u{1b}" } else { "\\u{1b}" });
+        shown.push_str(&plain_lines(part));
+    }
+    shown
 }
 
 fn aligned(
@@ -135,12 +166,23 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::colour::{DIM, GREEN, RED, YELLOW};
 
     #[test]
     fn terminal_control_characters_are_escaped() {
         assert_eq!(plain("a\u{1b}[31m\nb"), "a\\u{1b}[31m\\nb");
         assert_eq!(plain("\u{202e}"), "\\u{202e}");
         assert_eq!(plain("Zürich 🦀"), "Zürich 🦀");
+    }
+
+    #[test]
+    fn an_answer_keeps_only_its_line_ends_and_its_own_colours() {
+        for style in [GREEN.bold(), YELLOW, RED, DIM] {
+            let painted = Colour::On.paint(style, "a\n");
+            let shown = plain_with_colours(&format!("\r{painted}\u{1b}[2J\u{7}"), Colour::On);
+            assert_eq!(shown, format!("\\r{painted}{}", r"\u{1b}[2J\u{7}"));
+            assert_eq!(plain_with_colours(&painted, Colour::Off), plain_lines(&painted));
+        }
     }
 
     #[test]

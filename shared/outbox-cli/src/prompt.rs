@@ -6,6 +6,8 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use outbox_ops::Failure;
 
+use crate::output::plain_lines;
+
 /// Whether there is a terminal to ask at.
 pub(crate) fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
@@ -15,7 +17,7 @@ pub(crate) fn can_ask() -> bool {
 pub(crate) fn ask(question: &str) -> Result<bool, Failure> {
     let cannot_ask = |error| Failure::problem(format!("cannot ask for confirmation: {error}"));
     let mut answer = String::new();
-    write!(io::stderr(), "{question} [y/N] ").map_err(cannot_ask)?;
+    write!(io::stderr(), "{} [y/N] ", plain_lines(question)).map_err(cannot_ask)?;
     io::stdin().read_line(&mut answer).map_err(cannot_ask)?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }

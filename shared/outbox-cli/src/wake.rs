@@ -13,6 +13,7 @@ use outbox_store::Store;
 use outbox_wake::WakeQueue;
 use tokio::sync::OnceCell;
 
+use crate::output::plain;
 use crate::source::name_in_wakes;
 
 /// Does nothing without a wake queue. Returns a warning if the wake fails.
@@ -71,8 +72,9 @@ pub(crate) fn warn_once(warning: Option<&str>) {
     }
 }
 
+/// Writes one line to standard error, with its control characters escaped.
 pub(crate) fn warn(warning: Option<&str>) {
     if let Some(warning) = warning {
-        _ = writeln!(io::stderr(), "outbox: {warning}");
+        _ = writeln!(io::stderr(), "outbox: {}", plain(warning));
     }
 }

@@ -81,6 +81,41 @@ async fn status_separates_retrying_from_scheduled_messages_and_marks_paused_dest
 }
 
 #[tokio::test]
+async fn status_names_only_the_first_destinations_that_a_pause_holds() {
+    let db = Database::fresh().await;
+    db.insert(10, "'d' || i", "NULL").await;
+    answer(&db, &["pause", "--reason", "upgrade"]).await;
+    let screen = outbox(&db.url(), &["status"]).await.stdout;
+    let words = screen.split_whitespace().collect::<Vec<_>>().join(" ");
+    let held = words.split_once("held by a pause: 10 messages for ").expect(&screen).1;
+    assert_eq!(held.split_once(" and 2 more").expect(&screen).0.split(", ").count(), 8);
+}
+
+#[tokio::test]
+async fn a_name_or_a_reason_can_neither_control_the_terminal_nor_start_a_line() {
+    const TEXT: &str = "x\u{1b}[2J\nforged\u{202e}";
+    let db = Database::fresh().await;
+    let name = format!("'{TEXT}'");
+    db.insert(2, &name, &name).await;
+    for args in [
+        "pause TEXT --reason TEXT",
+        "status",
+        "list",
+        "show 1",
+        "discard --pending 1 --reason TEXT --yes",
+        "show 1",
+        "show 1 --payload-only",
+        "resume TEXT --reason TEXT",
+    ] {
+        let words: Vec<_> =
+            args.split(' ').map(|word| if word == "TEXT" { TEXT } else { word }).collect();
+        let text = outbox(&db.url(), &words).await.output;
+        assert!(!text.contains(['\u{1b}', '\u{202e}']), "{args}: {text:?}");
+        assert!(!text.contains("\nforged"), "{args}: {text:?}");
+    }
+}
+
+#[tokio::test]
 async fn status_gives_the_same_advice_once_however_many_destinations_need_it() {
     let db = Database::fresh().await;
     for (destination, code) in [("orders", "x"), ("events", "x"), ("ordres", "no_route")] {

@@ -30,7 +30,7 @@ pub(crate) async fn run(
     let backend = Backend::open(via).await?;
     let execute = async |erase: &Erase| {
         let progress = progress_line();
-        let show = |line| progress.set_message(line);
+        let show = |line: String| progress.set_message(plain(&line));
         Box::pin(backend.erase(erase, &actor(&terms.who), &show)).await
     };
 

@@ -73,10 +73,10 @@ pub(crate) async fn run(
     output.note_cut(cut.as_deref());
     output.note_cut(missing_excerpts(&page));
     for note in [&page.discarded, &page.purged] {
-        output.note_cut(note.as_deref().map(plain).as_deref());
+        output.note_cut(note.as_deref());
     }
     for clue in &page.clues {
-        output.note_cut(Some(&plain(&clue.text)));
+        output.note_cut(Some(&clue.text));
     }
     if page.messages.is_empty() && page.discarded.is_none() && page.clues.is_empty() {
         warn(mistaken_id(&list));

@@ -19,7 +19,7 @@ use crate::all_sources::summary::{Judged, Summary};
 use crate::args;
 use crate::context::{Context, process_name};
 use crate::exit::Exit;
-use crate::output::{Output, messages, plain};
+use crate::output::{Output, messages};
 use crate::prompt::{ask, can_ask, progress_line};
 use crate::source::chosen;
 use crate::wake::warn;
@@ -81,7 +81,7 @@ async fn purge(
     let (progress, started, n_purged) = (progress_line(), Instant::now(), Cell::new(0));
     let on_retry = &|source: Option<&str>, failure: &Failure| {
         let source = source.map_or_default(|name| format!(" for {name}"));
-        let line = plain(&format!("retrying{source}: {}", failure.message));
+        let line = format!("retrying{source}: {}", failure.message);
         progress.suspend(|| warn(Some(&line)));
     };
     let counted_at = confirmed.map(|it| it.counted_at);

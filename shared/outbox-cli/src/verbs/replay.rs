@@ -72,7 +72,7 @@ async fn start(
         let (preview, _): (ReplayPreview, _) = backend.step(first_step, actor).await?;
         warn(Some(&format!("selected: {}", selected(&preview.selection))));
         for note in preview.notes {
-            warn(Some(&plain(&note)));
+            warn(Some(&note));
         }
     } else {
         let preview = count(&backend, replay, actor).await?;
@@ -142,7 +142,7 @@ async fn finish(
         if lacks_counted { fewer_than_counted(&replay, n_counted) } else { outcome(&replay) }
     })?;
     for note in &replay.notes {
-        warn(Some(&plain(note)));
+        warn(Some(note));
     }
 
     let n_ids = backend.count_ids(&replay.selection.messages).await?;

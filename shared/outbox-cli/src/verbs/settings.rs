@@ -25,7 +25,7 @@ pub(crate) fn run(output: Output) -> Result<Exit, Failure> {
             })
         })
         .collect();
-    output.show_list(&settings, &settings, || ENV_EXAMPLE.to_owned())?;
+    output.show_verbatim(&settings, ENV_EXAMPLE)?;
     Ok(Exit::Ok)
 }
 

@@ -71,7 +71,7 @@ fn write_payload(shown: &Shown) -> Result<Exit, Failure> {
         [_] => {
             return Err(Failure::problem("the message has no payload".to_owned()));
         }
-        [] => return Err(Failure::problem(format!("no such message: {}", advice(shown)))),
+        [] => return Err(Failure::problem(format!("no such message: {}", plain(&advice(shown))))),
         several => {
             let ids: Vec<_> = several.iter().map(|message| message.id.to_string()).collect();
             let ids = ids.join(", ");

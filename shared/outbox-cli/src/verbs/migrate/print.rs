@@ -14,7 +14,7 @@ use crate::output::Output;
 pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
     if args.roles {
         let script = [MigrationScript { name: "roles".to_owned(), sql: roles_sql().to_owned() }];
-        output.show_list(&script, &script, || roles_sql().trim_end().to_owned())?;
+        output.show_verbatim(&script, roles_sql())?;
         return Ok(Exit::Ok);
     }
 
@@ -41,10 +41,8 @@ pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
             if lines.is_empty() { "up to date".to_owned() } else { lines.join("\n") }
         })?;
     } else {
-        output.show_list(&scripts, &scripts, || {
-            let upgrade = |from| upgrade_sql(&schema, from, SCHEMA_VERSION);
-            from.map_or_else(|| install_sql(&schema), upgrade).trim_end().to_owned()
-        })?;
+        let upgrade = |from| upgrade_sql(&schema, from, SCHEMA_VERSION);
+        output.show_verbatim(&scripts, &from.map_or_else(|| install_sql(&schema), upgrade))?;
     }
     Ok(Exit::Ok)
 }

@@ -7,6 +7,7 @@ use outbox_ops::{
 use outbox_store::LastRun;
 use serde_json::Value;
 
+use crate::all_sources::summary::first_names;
 use crate::colour::{Colour, DIM};
 use crate::output::{messages, table, wrapped};
 use crate::verbs::give_up::cause;
@@ -80,9 +81,10 @@ pub(super) fn held_by_pause(status: &Status) -> Option<String> {
     let held: Vec<_> = all.filter(|of| of.backlog.paused && n_waiting(of) > 0).collect();
     let n_held: i64 = held.iter().map(|of| n_waiting(of)).sum();
     let least = if held.iter().any(|of| of.is_bounded) { "at least " } else { "" };
-    let names: Vec<_> = held.iter().map(|of| of.backlog.destination.as_str()).collect();
-    let (messages, names) = (messages(n_held.unsigned_abs()), names.join(", "));
-    (n_held > 0).then(|| format!("held by a pause: {least}{messages} for {names}"))
+    let names: Vec<_> = held.iter().map(|of| name_in_words(&of.backlog.destination)).collect();
+    let (messages, names) = (messages(n_held.unsigned_abs()), first_names(&names));
+    let line = format!("held by a pause: {least}{messages} for {names}");
+    (n_held > 0).then(|| wrapped(&line, WIDTH - 2).join("\n  "))
 }
 
 /// The causes of death, in their order. Where there are many, expired messages come last.
