@@ -87,7 +87,7 @@ function GiveUp({ selection }) {
     const sentences = [
       given_up ? `Gave up ${counted(given_up)} for ${visible(selection.consumer)}.` : "Nothing was given up.",
       nChanged > 0 && `Skipped ${counted(nChanged)}: handled, given up or changed since the count.`,
-      left > 0 && `Left ${counted(left)} that a handler is working on. Try again.`,
+      left > 0 && `Left ${counted(left)}, because a handler was busy with them or the time ran out. Try again.`,
     ];
     return { text: sentences.filter(Boolean).join(" "), tone: given_up && !left ? "info" : "warn" };
   }

@@ -167,7 +167,7 @@ impl GiveUp {
         if message_id.is_some() {
             check_one_source(&rows)?;
         }
-        let ids: Vec<Uuid> =
+        let mut ids: Vec<Uuid> =
             rows.iter().flat_map(|row| row.get::<_, Vec<Uuid>>("inbox_ids")).collect();
         let mut reply = GivenUp {
             matched: ids.len() as u64,
@@ -179,6 +179,8 @@ impl GiveUp {
         };
         if !self.dry_run {
             reply.operation = Some(self.operation.unwrap_or_else(Uuid::new_v4));
+            // Busy messages can use up a step's time, so each step must start with other messages.
+            fastrand::shuffle(&mut ids);
             self.take(store, actor, &ids, &mut reply).await?;
         }
         Ok(reply)

@@ -96,7 +96,10 @@ fn result(reply: &GivenUp, consumer: &str) -> String {
     }
     if reply.left > 0 {
         let left = messages(reply.left);
-        lines.push(format!("left {left} that a handler is working on: run the command again"));
+        lines.push(format!(
+            "left {left}, because a handler was busy with them or the time ran out: run the \
+             command again"
+        ));
     }
     lines.join("\n")
 }

@@ -127,6 +127,27 @@ async fn it_passes_a_running_handler_and_loses_only_to_its_commit() {
     }
 }
 
+/// The busy messages have the most frequent error, so the search returns them first. They fill a
+/// batch, and waiting for them takes longer than a step.
+#[tokio::test]
+async fn a_step_reaches_free_messages_behind_a_whole_batch_of_busy_ones() {
+    let db = Database::fresh().await;
+    db.run(
+        "SELECT outbox.note_failure('billing', md5(i::text)::uuid, md5(i::text)::uuid, NULL, 't',
+                                    CASE WHEN i <= 200 THEN 'Busy' ELSE 'Free' END, 1, false)
+         FROM generate_series(1, 390) AS i",
+    )
+    .await;
+    let handlers = db.connect().await;
+    let hold = "BEGIN; SELECT outbox.receive_for('billing', md5(i::text)::uuid, '70 days') FROM generate_series(1, 200) AS i";
+    handlers.batch_execute(hold).await.unwrap();
+
+    let step = run(&db, json!({"type": "t"})).await;
+
+    assert!(step.given_up > 0, "{step:?}");
+    assert_eq!(step.given_up + step.left, 390);
+}
+
 #[tokio::test]
 async fn many_messages_take_short_transactions_and_are_one_entry_of_the_audit() {
     let db = Database::fresh().await;
