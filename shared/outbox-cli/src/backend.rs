@@ -181,7 +181,7 @@ impl Backend {
                 Reply::new(&self.finish_replay(step.id, step.rate, actor, &|_| {}).await?)
             }
             Request::Erase(erase) => Reply::new(&self.erase(erase, actor, &|_| {}).await?),
-            Request::GiveUp(give_up) => Reply::new(&self.give_up(give_up, actor).await?),
+            Request::GiveUp(give_up) => Reply::new(&self.give_up(give_up, actor, &|_| {}).await?),
             _ => return Ok(None),
         }))
     }

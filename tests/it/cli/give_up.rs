@@ -112,6 +112,33 @@ async fn it_waits_for_a_running_handler_and_takes_the_message_if_that_fails() {
     );
 }
 
+/// The signal comes while the first step waits to write its audit row.
+#[tokio::test]
+async fn an_interrupted_one_says_what_it_has_given_up() {
+    let db = Database::fresh().await;
+    keep_failing(&db, &[("billing", "running", "E"), ("billing", "idle", "E")]).await;
+    let handler = db.connect().await;
+    handler.batch_execute(&format!("BEGIN; {}", receive("billing", "running"))).await.unwrap();
+    db.hold_inserts().await;
+    db.run(
+        "CREATE TRIGGER hold BEFORE INSERT ON outbox.audit FOR EACH ROW EXECUTE FUNCTION hold()",
+    )
+    .await;
+
+    let args = ["give-up", "--consumer", "billing", "--code", "E", "--reason", "void", "--yes"];
+    let mut give_up = command(&db.url(), &args);
+    give_up.env("OUTBOX_LOG_LEVEL", "info");
+    let give_up = Process::start(give_up);
+    db.lock_waits(1).await;
+    give_up.interrupt();
+    eventually("the signal", async || give_up.output().find("stopping")).await;
+    db.let_writes_go().await;
+
+    let ended = give_up.ended().await;
+    assert!(ended.output.contains("interrupted; it gave up 1 message,"), "{}", ended.output);
+    assert_eq!(ended.code, Some(1));
+}
+
 /// A script's unset variable must not select every message.
 #[tokio::test]
 async fn a_missing_or_empty_filter_or_reason_is_refused_before_connecting() {

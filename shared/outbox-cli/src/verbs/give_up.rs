@@ -1,14 +1,15 @@
 //! `outbox give-up`: count, ask, give up, and say what is left.
 
-use indicatif::ProgressBar;
-use outbox_ops::{Failure, GiveUp, GivenUp, Request, name_in_words};
+use outbox_ops::{Failure, GiveUp, GivenUp, name_in_words};
 use outbox_runtime::advice::Command;
 
 use crate::args::GiveUpArgs;
 use crate::backend::Backend;
+use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain, table};
-use crate::prompt::{ask, can_ask};
+use crate::prompt::{ask, can_ask, progress_line};
+use crate::signals::catch_interruption;
 
 pub(crate) async fn run(
     GiveUpArgs { selection, terms }: GiveUpArgs,
@@ -26,14 +27,18 @@ pub(crate) async fn run(
     }
 
     let backend = Backend::open(via).await?;
-    let send = async |give_up: GiveUp| {
-        let request = Request::GiveUp(Box::new(give_up));
-        backend.send_as::<GivenUp>(request, &terms.who, &ProgressBar::hidden()).await
+    let send = async |give_up: &GiveUp| {
+        let progress = progress_line();
+        let show = |so_far: &GivenUp| {
+            let given_up = messages(so_far.given_up);
+            progress.set_message(format!("gave up {given_up} so far, {} left", so_far.left));
+        };
+        Box::pin(backend.give_up(give_up, &actor(&terms.who), &show)).await
     };
 
     let mut n_confirmed = 0;
     if must_ask {
-        let preview = send(GiveUp { dry_run: true, ..give_up.clone() }).await?;
+        let preview = send(&GiveUp { dry_run: true, ..give_up.clone() }).await?;
         let count = count(&preview, &consumer);
         if preview.matched == 0 {
             return Err(Failure::problem(count));
@@ -44,7 +49,10 @@ pub(crate) async fn run(
         (give_up.counted, n_confirmed) = (preview.counted, preview.matched);
     }
 
-    let reply = send(give_up).await?;
+    if !give_up.dry_run {
+        catch_interruption()?;
+    }
+    let reply = send(&give_up).await?;
     // No flag takes `counted`.
     let reply = GivenUp { counted: None, matched: reply.matched.max(n_confirmed), ..reply };
     let only_counts = terms.dry_run || reply.matched == 0;
