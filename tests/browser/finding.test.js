@@ -142,7 +142,7 @@ test("an id in the wrong place, a malformed id and a wrong time each say what to
 
   const ofAws = randomUUID();
   await opens(`#/search?message_id=${ofAws}`);
-  await ada.sees(/Is this AWS's id\? .* attribute message_id/);
+  await ada.sees(/Was it cancelled, or is this AWS's id\? .* attribute message_id/);
   await opens(`#/message?id=${ofAws}`);
   await ada.sees(/is not in the outbox: .*(AWS|SQS)/);
 

@@ -35,7 +35,7 @@ test("a story has a move's two destinations and a send now, and a search names w
 
   await open(ada, `#/search?message_id=${messageId}`);
   await ada.sees(/was discarded by ada.*a test order/);
-  assert.equal(await ada.page.getByText("Is this AWS's id?").count(), 0);
+  assert.equal(await ada.page.getByText("is this AWS's id?").count(), 0);
 });
 
 test("a search keeps all the types of its link, and hands them to a replay", async (t) => {
@@ -97,13 +97,13 @@ test("a search for a message id leads to its copy, its new id, its erasure or it
     await ada.opens(`#/search?message_id=${idOf(key)}`);
     await ada.sees(text);
     await ada.sees(key === "twice" ? "1 message found" : "No message matches");
-    assert.equal(await ada.page.getByText("Is this AWS's id?").count(), 0, key);
+    assert.equal(await ada.page.getByText("is this AWS's id?").count(), 0, key);
   }
   await ada.inspects("search-renamed");
   await ada.follows("Open #2");
   await ada.sees(`with a new message id in place of ${idOf("renamed")}`);
   await ada.opens(`#/search?message_id=${idOf("unknown")}`);
-  await ada.sees("Is this AWS's id?");
+  await ada.sees("is this AWS's id?");
 });
 
 test("a search for a group or a correlation id finds its erased messages, and names the erasure", async (t) => {

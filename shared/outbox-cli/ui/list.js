@@ -124,16 +124,17 @@ const skippedNote = ({ after, downTo }, goOn) => html`
 /** A row id or a UUID. */
 const ID = /^(#?\d{1,18}|[\da-f]{8}(-?[\da-f]{4}){3}-?[\da-f]{12})$/i;
 
-/** Why a search for an id may have found nothing, although the message is there. @param {Filter} filter */
+/** Why a search for an id may have found nothing. @param {Filter} filter */
 function likelyMistake({ message_id, payload_matches = "" }) {
   /** @param {string} question @param {View} answer */
   const note = (question, answer) => html`<p class="box info" role="note"><b>${question}</b> ${answer}</p>`;
   if (message_id) {
     const attribute = html`<code class="term">message_id</code>`;
-    const answer = html`SQS, SNS and EventBridge give each message an id of their own, which this search doesn't find.
+    const answer = html`This search doesn't find a message that the application has cancelled or never committed, or that was sent and purged.
+      ${" "}SQS, SNS and EventBridge also give each message an id of their own, which it doesn't find either.
       ${" "}Use the received message's attribute ${attribute}, or on a bus the id in the event's detail.
       ${" "}If it was replayed some time ago, look among the replay's copies under Replays.`;
-    return note("Is this AWS's id?", answer);
+    return note("Was it cancelled, or is this AWS's id?", answer);
   }
 
   const text = payload_matches.trim();

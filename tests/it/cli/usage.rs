@@ -142,6 +142,7 @@ async fn an_id_that_finds_nothing_names_the_likely_mistake() {
         let found = run(&db, &format!("{args} {ours}")).await.output;
         assert!(!found.contains("AWS's own"), "{args}: {found}");
     }
+    assert_ends(&db, &format!("list --message-id {OF_AWS}"), 0, "may have been cancelled").await;
     for verb in ["redrive", "discard", "discard --pending"] {
         let args = format!("{verb} --dry-run --message-id {OF_AWS}");
         assert_ends(&db, &args, 1, "may be AWS's own").await;

@@ -79,7 +79,7 @@ pub(crate) async fn run(
         output.note_cut(Some(&clue.text));
     }
     if page.messages.is_empty() && page.discarded.is_none() && page.clues.is_empty() {
-        warn(mistaken_id(&list));
+        warn(why_not_found(&list).as_deref());
         warn(list.selection.message_id.map(|_| COPIES_ARE_NOT_SEARCHED));
     }
     Ok(Exit::Ok)
@@ -181,19 +181,24 @@ fn nothing_found(list: &List, page: &Page) -> String {
 
 const COPIES_ARE_NOT_SEARCHED: &str = "this finds only a replay's recent copies by their original's message id: list older ones with --replay";
 
-/// The likely mistake if a search for a UUID finds nothing.
-fn mistaken_id(list: &List) -> Option<&'static str> {
+const IF_ID_IS_RIGHT: &str = "the message may have been cancelled by the application, never \
+    committed, or sent and purged";
+
+/// The likely causes if a search for a UUID finds nothing.
+fn why_not_found(list: &List) -> Option<String> {
     let is_uuid = |text: &str| Uuid::parse_str(text.trim()).is_ok();
     let message_id = list.selection.message_id;
     if message_id.is_some() {
         // Another filter may have excluded the message.
         let is_only_filter = list.payload_text().is_none()
             && list.selection == MessageSelection { message_id, ..MessageSelection::default() };
-        is_only_filter.then_some(MAY_BE_AWS_ID)
+        is_only_filter.then(|| format!("{IF_ID_IS_RIGHT}. Or, {MAY_BE_AWS_ID}"))
     } else if list.payload_text().is_some_and(PayloadText::is_uuid) {
-        Some("this searched only the payloads. If the text is a message id, use --message-id")
+        Some(
+            "this searched only the payloads. If the text is a message id, use --message-id".into(),
+        )
     } else if list.selection.correlation_id.as_deref().is_some_and(is_uuid) {
-        Some("this searched only the correlation ids. For a message id, use --message-id")
+        Some("this searched only the correlation ids. For a message id, use --message-id".into())
     } else {
         None
     }
