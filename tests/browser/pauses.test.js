@@ -21,11 +21,13 @@ test("a resume names the pause that it ends, and a pause names the one that it f
   await ada.sees("This ends a pause");
   assert.match(await notes(), /^This ends a pause. Paused by dana at 2026-11-30 18:00:00 UTC: do <b>NOT<\/b> resume$/m);
   assert.match(await notes(), /^The pause of all destinations stays. Paused by eve at .*: upgrade$/m);
+  await ada.sees("The relay sends nothing until the pause of all destinations ends");
   await ada.inspects("resume");
   await ada.presses("Cancel");
 
   await ada.presses("Resume all destinations");
   await ada.sees("The pause of billing stays");
+  await ada.sees("except where another pause stays");
   assert.match(await notes(), /^This ends a pause. Paused by eve /);
   assert.doesNotMatch(await notes(), /outbox resume/);
   await ada.confirms("Resume", "upgraded");

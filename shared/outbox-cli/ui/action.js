@@ -109,7 +109,8 @@ function Action({ verb, what, selected, isLarge, destination }) {
   const found = hasDryRun ? [...(preview?.dead_letters ?? []), ...(preview?.pending ?? [])].map((it) => it.destination) : undefined;
   const except = verb === "Discard" ? ["paused", "dead", "groups_held"] : isAboutPause ? ["paused"] : [];
   const isOutdated = Boolean(pauseToEnd) && ownPause?.since !== pauseToEnd;
-  const usualEffect = isOutdated ? "The pause that you meant to end has already ended." : VERBS[verb].effect;
+  const limitedEffect = command === "resume" && effectUnderOtherPauses(status?.pauses ?? [], destination ?? "*");
+  const usualEffect = isOutdated ? "The pause that you meant to end has already ended." : limitedEffect || VERBS[verb].effect;
   const effect = [
     selected.group ? "The group continues without its dead message. A later redrive arrives out of order." : usualEffect,
     selected.pending && verb === "Re-route" && " A message moves only if all earlier ones of its group move too.",
@@ -128,6 +129,13 @@ function Action({ verb, what, selected, isLarge, destination }) {
       ${hasDryRun && html`<${DryRun} verb=${verb} selection=${selection} onCount=${setPreview} />`}
       <${Warnings} destination=${destination} found=${found} except=${except} to=${verb === "Re-route" ? to : undefined} />
     <//>`;
+}
+
+/** What a resume or a retry does, if another pause stays. @param {ActivePause[]} pauses @param {string} destination */
+function effectUnderOtherPauses(pauses, destination) {
+  const others = pauses.map((pause) => pause.destination).filter((name) => name !== destination);
+  if (others.includes("*")) return "The relay sends nothing until the pause of all destinations ends.";
+  return destination === "*" && others.length > 0 && "The relay will send the waiting messages, except where another pause stays.";
 }
 
 /** Says whose pause a pause would find, or a resume would end, and which pauses stay.
