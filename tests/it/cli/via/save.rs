@@ -139,6 +139,20 @@ async fn without_tried_it_neither_saves_nor_deletes_an_attempted_message() {
 }
 
 #[tokio::test]
+async fn it_warns_of_erased_messages_that_cannot_be_enqueued_again() {
+    let (db, folder) = (Database::fresh().await, Folder::new());
+    db.pending(3).await;
+    db.run(MARK_ALL_DEAD).await;
+    let erased = run(command(&db.url(), &["erase", "2", "--reason", "r", "--yes"])).await;
+    assert_eq!(erased.code, Some(0), "{}", erased.output);
+    for (ids, name, is_warned) in [("1", "whole", false), ("2 3", "mixed", true)] {
+        let ended = run(folder.discard(&db.url(), ids, name)).await;
+        let has_warning = ended.output.contains("refuses erased messages");
+        assert_eq!((ended.code, has_warning), (Some(0), is_warned), "{}", ended.output);
+    }
+}
+
+#[tokio::test]
 async fn a_name_that_is_taken_or_wrong_is_refused_even_in_a_dry_run() {
     let (db, folder) = (Database::fresh().await, Folder::new());
     db.pending(1).await;

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use indicatif::ProgressBar;
 use outbox_ops::{Discarded, Failure, Operation, Request, RowVersion, RowsToSave, Save, SaveStep};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tempfile::TempPath;
 use uuid::Uuid;
 
@@ -16,6 +16,7 @@ use crate::args::{Form, Who};
 use crate::backend::Backend;
 use crate::output::{Output, messages, plain, print};
 use crate::signals::{check_interruption, unless_interrupted};
+use crate::wake::warn;
 use file::PartialFile;
 
 /// How many messages one request reads, unless their payloads are large.
@@ -33,11 +34,28 @@ pub(super) struct SavedAndDiscarded {
     saved: u64,
     /// `None` if nothing was deleted, which leaves no file.
     file: Option<String>,
+    /// The erased messages in the file.
+    #[serde(skip)]
+    n_erased: u64,
+}
+
+/// The part of a saved row that says whether it was erased.
+#[derive(Deserialize)]
+struct SavedRow {
+    erased_at: Option<String>,
 }
 
 impl SavedAndDiscarded {
-    /// Prints the line above the discard's summary. JSON has fields instead.
+    /// Prints the line above the discard's summary. JSON has fields instead. It also warns of
+    /// erased messages.
     pub(super) fn show_file(&self, output: Output) -> Result<(), Failure> {
+        if self.file.is_some() && self.n_erased > 0 {
+            warn(Some(&format!(
+                "enqueue --file refuses erased messages, and the file has {}: remove the lines \
+                 whose erased_at is not null before you enqueue it",
+                self.n_erased
+            )));
+        }
         let (Some(file), Form::Table) = (&self.file, output.0) else { return Ok(()) };
         let saved = format!("saved {} to {}", messages(self.saved), plain(file));
         match self.saved - self.discard.discarded {
@@ -75,7 +93,7 @@ impl SavingDiscard<'_> {
         bar: &ProgressBar,
     ) -> Result<SavedAndDiscarded, Failure> {
         let written = unless_interrupted(self.write_file(bar)).await;
-        let (mut file, saved) = written.map_err(nothing_discarded)?;
+        let (mut file, saved, n_erased) = written.map_err(nothing_discarded)?;
         bar.reset();
 
         let (operation, mut n_deleted) = (Uuid::new_v4(), 0);
@@ -100,13 +118,17 @@ impl SavingDiscard<'_> {
             discard: Discarded { discarded: n_deleted, skipped, operation, progress: None },
             saved: if is_kept { saved.len() as u64 } else { 0 },
             file: is_kept.then(|| self.path.to_string_lossy().into_owned()),
+            n_erased,
         })
     }
 
-    /// Returns the synced file, and the messages that are in it.
-    async fn write_file(&self, bar: &ProgressBar) -> Result<(TempPath, Vec<RowVersion>), Failure> {
+    /// Returns the synced file, the messages that are in it, and how many of them are erased.
+    async fn write_file(
+        &self,
+        bar: &ProgressBar,
+    ) -> Result<(TempPath, Vec<RowVersion>, u64), Failure> {
         let mut file = PartialFile::create(self.path)?;
-        let mut saved = Vec::new();
+        let (mut saved, mut n_erased) = (Vec::new(), 0);
         let mut after = i64::MIN;
         loop {
             let ids: Vec<i64> = self.send(SaveStep::Ids { after }).await?;
@@ -120,13 +142,15 @@ impl SavingDiscard<'_> {
                 for (row, json) in rows {
                     file.write_line(json.get())?;
                     saved.push(row);
+                    let parsed = serde_json::from_str::<SavedRow>(json.get());
+                    n_erased += u64::from(parsed.is_ok_and(|it| it.erased_at.is_some()));
                 }
                 let n_read = requested.partition_point(|&id| next_id.is_none_or(|next| id < next));
                 unread = &unread[n_read..];
                 bar.set_position(saved.len() as u64);
             }
         }
-        Ok((file.finish()?, saved))
+        Ok((file.finish()?, saved, n_erased))
     }
 
     async fn read(&self, ids: &[i64]) -> Result<RowsToSave, Failure> {
