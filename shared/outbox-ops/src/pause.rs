@@ -234,8 +234,13 @@ impl Resume {
             store.check_version().await?;
             let since = self.held_since.as_deref();
             let resume = sql!("pause/resume_group.sql", destination, group, actor, reason, since);
-            let resumed = store.guarded(resume).await?;
-            return Ok(Resumed { resumed, note, ..Resumed::default() });
+            let n_holders: i64 = store.guarded(resume).await?;
+            // The operator may have seen only one of them.
+            let holders = (n_holders > 1).then(|| {
+                format!("{n_holders} dead messages held the group, and it goes on without them")
+            });
+            let note = holders.into_iter().chain(note).reduce(|a, b| format!("{a}; {b}"));
+            return Ok(Resumed { resumed: n_holders > 0, note, ..Resumed::default() });
         }
 
         let (which, since) = self.which_pause();

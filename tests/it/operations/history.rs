@@ -231,3 +231,17 @@ async fn a_resume_of_a_hold_that_was_seen_leaves_a_newer_hold() {
         assert_eq!(db.value::<i64>(held).await, n_held);
     }
 }
+
+#[tokio::test]
+async fn a_resume_says_if_several_dead_messages_held_the_group() {
+    let db = Database::fresh().await;
+    db.insert(2, "'orders'", "'ada'").await;
+    db.run(
+        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true",
+    )
+    .await;
+    let resume =
+        json!({"command": "resume", "destination": "orders", "group": "ada", "reason": "void"});
+    let reply = query(&db.store(), resume).await;
+    assert!(reply["note"].as_str().unwrap().starts_with("2 dead messages held"), "{reply}");
+}

@@ -5,7 +5,7 @@
 --   $3 text  actor
 --   $4 text  reason
 --   $5 text  changes nothing unless a message that died at this time, as show prints it, still holds the group; or NULL
--- Returns changed: false if nothing held it. Its dead messages stay dead.
+-- Returns how many messages held it, or 0 if nothing changed. They stay dead.
 -- Uses message_held_idx.
 WITH freed AS (
     UPDATE outbox.message AS m
@@ -30,4 +30,4 @@ audited AS (
     FROM counted
     WHERE n_messages > 0
 )
-SELECT n_messages > 0 AS changed FROM counted
+SELECT n_messages FROM counted
