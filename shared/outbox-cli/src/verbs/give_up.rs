@@ -30,8 +30,8 @@ pub(crate) async fn run(
     let send = async |give_up: &GiveUp| {
         let progress = progress_line();
         let show = |so_far: &GivenUp| {
-            let given_up = messages(so_far.given_up);
-            progress.set_message(format!("gave up {given_up} so far, {} left", so_far.left));
+            let done = messages(so_far.given_up);
+            progress.set_message(format!("gave up {done} so far, {} left", so_far.left));
         };
         Box::pin(backend.give_up(give_up, &actor(&terms.who), &show)).await
     };
