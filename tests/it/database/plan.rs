@@ -192,7 +192,10 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("dead_among", vec![format!("{ids}, {FILTERS}")]),
         (
             "dead_summary",
-            vec![format!("NULL, {FILTERS}, true, true"), format!("{ids}, NULL, false, false")],
+            vec![
+                format!("NULL, {FILTERS}, true, true, 'expired'"),
+                format!("{ids}, NULL, false, false, NULL"),
+            ],
         ),
         (
             "next_pending",

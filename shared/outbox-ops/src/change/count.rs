@@ -149,7 +149,6 @@ impl Operation {
             }
             return Ok(Preview {
                 already_there,
-                expired: Box::pin(count_expired(store, &criteria)).await?,
                 counted: Some(cutoff),
                 selection: with_times,
                 ..dead
@@ -175,22 +174,29 @@ impl Operation {
     }
 }
 
-/// Counts the selected dead messages. It reads every one of them.
+/// Counts the selected dead messages, and in the same scan those that a redrive leaves out.
 async fn count_dead(
     store: &Store,
     criteria: &Criteria,
     skips_erased: bool,
     with_types: bool,
 ) -> Result<Preview, Error> {
-    let rows: Vec<Row> =
-        select(store, criteria, sql!("count/dead_summary.sql", with_types, skips_erased)).await?;
+    let skipped_code = criteria.except_code;
+    let with_expired = Criteria { except_code: None, ..criteria.clone() };
+    let summary = sql!("count/dead_summary.sql", with_types, skips_erased, skipped_code);
+    let rows: Vec<Row> = select(store, &with_expired, summary).await?;
+    let has_expired = |row: &&Row| {
+        skipped_code.is_some_and(|code| row.get::<_, Option<&str>>("code") == Some(code))
+    };
+    let n_expired = sum(rows.iter().filter(has_expired), "n_left_out");
     let taken = rows.iter().filter(|row| row.get::<_, i64>("n_messages") > 0);
     let mut counts: Vec<_> = taken.map(DeadCount::from_row).collect();
     counts.sort_unstable_by(|a, b| (&a.destination, &a.code).cmp(&(&b.destination, &b.code)));
     Ok(Preview {
         matched: sum(&rows, "n_messages"),
         dead_letters: counts,
-        erased: sum(&rows, "n_left_out").unsigned_abs(),
+        expired: n_expired.unsigned_abs(),
+        erased: (sum(&rows, "n_left_out") - n_expired).unsigned_abs(),
         types: with_types.then(|| types(&rows)),
         ..Preview::default()
     })
@@ -267,8 +273,8 @@ pub(super) async fn count_matches(
     count_unfinished(store, criteria).await
 }
 
-fn sum(rows: &[Row], column: &str) -> i64 {
-    rows.iter().map(|row| row.get::<_, i64>(column)).sum()
+fn sum<'a>(rows: impl IntoIterator<Item = &'a Row>, column: &str) -> i64 {
+    rows.into_iter().map(|row| row.get::<_, i64>(column)).sum()
 }
 
 /// Every row of a count has the same types. A count without matches has no row.
