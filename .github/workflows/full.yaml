@@ -20,6 +20,7 @@ jobs:
       matrix:
         check:
           - make check-features
+          - make check-release ONLY=functions
           - make e2e PROFILE=dev
           - make check-console
           - make check-examples ONLY=migrations

@@ -61,6 +61,7 @@ mod activity;
 pub mod admission;
 mod advice;
 mod age;
+mod archive_state;
 #[cfg(feature = "args")]
 mod args;
 mod audit;

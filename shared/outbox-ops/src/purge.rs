@@ -16,7 +16,6 @@
 //! run.rs     batches and objects
 //! ```
 
-pub(crate) mod archive_state;
 mod archived;
 mod batch_size;
 mod delete;

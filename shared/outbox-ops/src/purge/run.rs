@@ -6,7 +6,6 @@ use outbox_archive::{Archive, Object, ObjectBuilder};
 use outbox_store::{Error, Store, TimeLimits};
 use uuid::Uuid;
 
-use super::archive_state::ArchiveState;
 use super::archived::{ArchivedRow, PurgeableMessage, purge_archived, purgeable};
 use super::batch_size::PurgeBatchSize;
 use super::delete::{PurgeWindow, delete_window, purge_window};
@@ -14,6 +13,7 @@ use super::pass::Pass;
 use super::report::{PurgeFailure, PurgeReport};
 use super::retries::PurgeRetries;
 use super::upload::Upload;
+use crate::archive_state::ArchiveState;
 use crate::limits::BEFORE_FIRST_ID;
 
 /// The most messages in one object. One statement reads them all.

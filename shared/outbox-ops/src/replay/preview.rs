@@ -12,11 +12,11 @@ use uuid::Uuid;
 use super::refusals;
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
+use crate::archive_state::ArchiveState;
 use crate::destinations::knows_destination;
 use crate::failure::VerbError;
 use crate::list::missing::first_sent;
 use crate::moment::{Moment, time};
-use crate::purge::archive_state::ArchiveState;
 use crate::selection::walk::rest_ms;
 
 const MOST_IN_A_STEP: usize = 50_000;

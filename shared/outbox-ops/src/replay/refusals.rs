@@ -10,9 +10,9 @@ use outbox_store::{Error, Identity, Store};
 
 use super::selection::{ReplayIds, ReplayPlan, ReplaySelection};
 use super::usage;
+use crate::archive_state::ArchiveState;
 use crate::failure::VerbError;
 use crate::moment::{Moment, time};
-use crate::purge::archive_state::ArchiveState;
 use crate::selection::walk::rest_ms;
 
 /// The part of a replay's selection that was sent under another source name. An inbox knows a

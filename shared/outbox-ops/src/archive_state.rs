@@ -17,7 +17,8 @@ pub(crate) struct ArchiveState {
 impl ArchiveState {
     /// The archives that are or may be this outbox's. The one that reaches furthest comes first.
     pub(crate) async fn list(store: &Store, identity: &Identity) -> Result<Vec<Self>, Error> {
-        let mut archives: Vec<Self> = store.guarded(sql!("archive_state.sql")).await?;
+        let mut archives: Vec<Self> =
+            store.guarded(sql!("archive_state/archive_state.sql")).await?;
         archives.retain(|Self { address, .. }| {
             identity.archives.contains(address) || identity.unsure_archives.contains(address)
         });
@@ -26,11 +27,12 @@ impl ArchiveState {
 
     /// Call it after an upload, and before its rows are deleted. `sent_until` is in UTC, without a
     /// zone.
-    pub(super) async fn record(
+    #[cfg(feature = "purge")]
+    pub(crate) async fn record(
         store: &Store,
         address: &str,
         sent_until: &str,
     ) -> Result<(), Error> {
-        store.guarded(sql!("record_archived.sql", address, sent_until)).await
+        store.guarded(sql!("archive_state/record_archived.sql", address, sent_until)).await
     }
 }
