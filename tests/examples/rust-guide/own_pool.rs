@@ -1,4 +1,4 @@
-//! Enqueues in a transaction of the newest deadpool. It only has to compile.
+//! Enqueues in a transaction of another version of deadpool than the inbox's. It only has to compile.
 
 use outbox_producer::{Error, NewMessage};
 
@@ -6,5 +6,5 @@ pub async fn enqueue(
     tx: deadpool_postgres::Transaction<'_>,
     message: &NewMessage,
 ) -> Result<i64, Error> {
-    outbox_producer::enqueue(&*tx, message).await
+    outbox_producer::enqueue(&tx, message).await
 }
