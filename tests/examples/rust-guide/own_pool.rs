@@ -1,4 +1,4 @@
-//! Enqueues in a transaction of another version of deadpool than the inbox's. It only has to compile.
+//! Enqueues in a transaction of deadpool 0.14, while the inbox uses a newer version. It only has to compile.
 
 use outbox_producer::{Error, NewMessage};
 
