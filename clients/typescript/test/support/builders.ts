@@ -16,6 +16,9 @@ export type Builders<Tx = never> = Record<"add" | "list" | "clear", (tx: Tx, tex
 
 const note = pgTable("note", { text: textColumn("text") });
 
+/** A DELETE returns its rows in the order of their places in the table, and a vacuum changes where new rows go. */
+const sortedTexts = (notes: { text: string }[]) => notes.map(({ text }) => text).sort();
+
 const BUILDERS = {
   pg: {
     add: (tx, text) => tx.query({ name: "add", text: "INSERT INTO note VALUES ($1)", values: [text] }),
@@ -35,7 +38,7 @@ const BUILDERS = {
   "Prisma 8": {
     add: (tx, text) => tx.orm.public.Note.create({ text }),
     list: (tx, text) => tx.orm.public.Note.where((note) => note.text.neq(text)).orderBy((note) => note.text.asc()).all(),
-    clear: (tx, text) => tx.orm.public.Note.where((note) => note.text.neq(text)).deleteAll(),
+    clear: (tx, text) => tx.orm.public.Note.where((note) => note.text.neq(text)).deleteAll().then(sortedTexts),
   } satisfies Builders<Prisma8Transaction>,
   Drizzle: {
     add: (tx, text) => tx.insert(note).values({ text }).returning(),
