@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use outbox_store::Schema;
+use outbox_store::{Schema, Store};
 use outbox_tests::Database;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Column, Statement};
@@ -21,6 +21,18 @@ async fn every_statement_prepares_with_the_parameters_that_its_header_names() {
         let types = types.join(", ").replace("timestamp with time zone", "timestamptz");
         assert_eq!(query.params.join(", "), types, "the header of {}", query.path.display());
     }
+}
+
+/// Compiling the query for extra grants would be a third of `doctor`'s time.
+#[tokio::test]
+async fn an_operators_reads_run_without_jit() {
+    let db = Database::fresh().await;
+    db.run(&format!("ALTER DATABASE {} SET jit = on", db.name())).await;
+    let jit = async |store: Store| -> String {
+        store.query(("SELECT current_setting('jit')", &[])).await.unwrap()
+    };
+    assert_eq!(jit(db.store()).await, "on");
+    assert_eq!(jit(db.store().with_server_timeouts()).await, "off");
 }
 
 /// The server infers the parameters' types.

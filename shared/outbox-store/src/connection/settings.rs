@@ -27,8 +27,12 @@ pub const BEGIN_GUARDED: &str =
 
 /// Opens the transaction of a statement that needs only the server's timeouts. They are just below
 /// our own limit of 20 s, so a check still outlasts the lock of a migration.
+///
+/// JIT is off, because the planner overestimates catalog queries, and compiling one takes far
+/// longer than running it.
 pub(crate) const BEGIN_TIMED: &str = "BEGIN; SET LOCAL statement_timeout = '19s'; \
-    SET LOCAL lock_timeout = '18s'; SET LOCAL idle_in_transaction_session_timeout = '20s'";
+    SET LOCAL lock_timeout = '18s'; SET LOCAL idle_in_transaction_session_timeout = '20s'; \
+    SET LOCAL jit = off";
 
 /// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning
 /// them for their parameters.
