@@ -102,7 +102,7 @@ impl Store {
 
     /// The same store, but the server also ends the statements of [`Store::query`], shortly before
     /// we would abandon them. A program that exits then leaves no session waiting for a lock.
-    /// They also run without JIT.
+    /// The statements also run without JIT.
     #[must_use]
     pub fn with_server_timeouts(&self) -> Self {
         Self { begin_query: Some(BEGIN_TIMED), ..self.clone() }

@@ -16,7 +16,7 @@ export type Builders<Tx = never> = Record<"add" | "list" | "clear", (tx: Tx, tex
 
 const note = pgTable("note", { text: textColumn("text") });
 
-/** A DELETE returns its rows in the order of their places in the table, and a vacuum changes where new rows go. */
+/** A DELETE returns its rows in no fixed order. A vacuum can change the order between two runs. */
 const sortedTexts = (notes: { text: string }[]) => notes.map(({ text }) => text).sort();
 
 const BUILDERS = {
